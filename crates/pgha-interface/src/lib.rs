@@ -6,13 +6,11 @@
 #![expect(clippy::missing_panics_doc, reason = "only tests call this crate, and a panic is how they fail")]
 
 mod command_line;
-mod json_schema;
 mod list;
 mod schema;
 mod source;
 
 pub use command_line::command_line;
-pub use json_schema::json_schema;
 pub use list::check;
-pub use schema::{Schema, json_keys};
+pub use schema::{input_keys, json_keys, output_keys};
 pub use source::string_literals;

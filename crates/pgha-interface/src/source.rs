@@ -1,33 +1,23 @@
-//! Reads the workspace's Rust source.
+//! Reads the string literals of the workspace's Rust source.
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use syn::visit::Visit;
-
-/// Parses a Rust file, or all Rust files in a directory tree. `path` is relative to `crates/`.
-pub(crate) fn parse(path: &Path) -> Vec<(PathBuf, syn::File)> {
-    let full = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path);
-    if let Ok(directory) = fs::read_dir(&full) {
-        let children = directory.flatten().filter(|child| {
-            let child = child.path();
-            child.is_dir() || child.extension().is_some_and(|extension| extension == "rs")
-        });
-        return children.flat_map(|child| parse(&path.join(child.file_name()))).collect();
-    }
-    let text = fs::read_to_string(&full).unwrap_or_else(|error| panic!("{}: {error}", full.display()));
-    let file = syn::parse_file(&text).unwrap_or_else(|error| panic!("{}: {error}", full.display()));
-    vec![(path.to_owned(), file)]
-}
+use walkdir::WalkDir;
 
 /// Collects the string literals of a file or directory (relative to `crates/`), except in macro calls and inline modules.
 ///
 /// Code that matches on strings cannot enumerate them. A test passes it each literal and lists those that it accepts.
 pub fn string_literals(path: &str) -> BTreeSet<String> {
     let mut literals = Literals(BTreeSet::new());
-    for (_, file) in parse(Path::new(path)) {
-        literals.visit_file(&file);
+    for entry in WalkDir::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)) {
+        let file = entry.unwrap_or_else(|error| panic!("{error}")).into_path();
+        if file.extension().is_some_and(|extension| extension == "rs") {
+            let text = fs::read_to_string(&file).unwrap_or_else(|error| panic!("{}: {error}", file.display()));
+            literals.visit_file(&syn::parse_file(&text).unwrap_or_else(|error| panic!("{}: {error}", file.display())));
+        }
     }
     literals.0
 }

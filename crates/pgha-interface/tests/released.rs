@@ -1,14 +1,12 @@
-//! Lists that are derived from type definitions and from `pgha-core`. The others are tested in the crate that owns the code.
+//! Lists that are derived from `pgha-core`. The others are tested in the crate that owns the code.
 
+use pgha_core::config::{Config, Secrets};
 use pgha_core::diagnostics::finding::Finding;
 use pgha_core::diagnostics::reason::Reason;
-use pgha_core::wire::rest::ViewRole;
-use pgha_core::wire::{ClusterConfig, MemberRole, MemberState};
-use pgha_interface::{Schema, check, json_keys, string_literals};
+use pgha_core::wire::rest::{self, ViewRole};
+use pgha_core::wire::{self, ClusterConfig, MemberRole, MemberState};
+use pgha_interface::{check, input_keys, json_keys, output_keys, string_literals};
 use serde_json::{Value, json};
-
-const CORE: &str = "pgha-core/src";
-const INSTALLER: &str = "pgha-install/src";
 
 #[test]
 fn released_reason_codes() {
@@ -21,84 +19,57 @@ fn released_finding_codes() {
 }
 
 #[test]
-fn released_inventory_keys() {
-    check("inventory", Schema::input(&[INSTALLER, CORE]).keys("pgha-install/src/inventory/schema.rs", "Inventory"));
-}
-
-#[test]
 fn released_agent_toml_keys() {
-    check("agent-toml", Schema::input(&[CORE]).keys("pgha-core/src/config.rs", "Config"));
+    check("agent-toml", input_keys::<Config>());
 }
 
 #[test]
 fn released_secrets_toml_keys() {
-    check("secrets-toml", Schema::input(&[CORE]).keys("pgha-core/src/config.rs", "Secrets"));
-}
-
-#[test]
-fn released_pghactl_toml_keys() {
-    check("pghactl-toml", Schema::input(&["pghactl/src"]).keys("pghactl/src/settings.rs", "Document"));
-}
-
-#[test]
-fn released_installer_events() {
-    let schema = Schema::output(&[INSTALLER, CORE]);
-    let mut entries = schema.keys("pgha-install/src/output/json.rs", "Line");
-    // The event carries the plan as a JSON value.
-    let plan = schema.keys("pgha-install/src/engine/plan/cluster.rs", "Plan");
-    entries.extend(plan.iter().map(|key| format!("{{event=planned}}.plan.{key}")));
-    entries.extend(status_columns().iter().map(|key| format!("{{event=status}}.hosts[].{key}")));
-    check("pgha-install-events", entries);
-}
-
-/// The keys that the roles' descriptors add to the status of a host.
-fn status_columns() -> Vec<String> {
-    let roles = std::fs::read_dir(format!("{}/../{INSTALLER}/roles", env!("CARGO_MANIFEST_DIR")));
-    let descriptors = roles.into_iter().flatten().flatten().map(|role| role.path().join("descriptor.rs"));
-    let source: String = descriptors.filter_map(|file| std::fs::read_to_string(file).ok()).collect();
-    source.split("StatusColumn::").skip(1).filter_map(|rest| Some(rest.split('"').nth(1)?.to_owned())).collect()
+    check("secrets-toml", input_keys::<Secrets>());
 }
 
 /// The keys of each request's body, prefixed with the request.
-fn bodies(schema: &Schema, types: &[(&str, &str)]) -> Vec<String> {
-    let keys = |(request, name): &(&str, &str)| -> Vec<String> {
-        schema.keys("pgha-core/src/wire/rest.rs", name).iter().map(|key| format!("{request} {key}")).collect()
-    };
-    types.iter().flat_map(keys).collect()
+fn bodies(types: &[(&str, Vec<String>)]) -> Vec<String> {
+    types.iter().flat_map(|(request, keys)| keys.iter().map(move |key| format!("{request} {key}"))).collect()
 }
 
 #[test]
 fn released_rest_request_keys() {
     let types = [
-        ("POST /switchover", "SwitchoverBody"),
-        ("POST /failover", "SwitchoverBody"),
-        ("POST /restart", "RestartBody"),
-        ("POST /failsafe", "FailsafeBody"),
-        ("POST /witness", "WitnessBody"),
-        ("POST /pgha/pooler/reconnect", "ReconnectBody"),
-        ("POST /pgha/restore", "RestoreBody"),
-        ("POST /pgha/backup", "BackupBody"),
+        ("POST /switchover", input_keys::<rest::SwitchoverBody>()),
+        ("POST /failover", input_keys::<rest::SwitchoverBody>()),
+        ("POST /restart", input_keys::<rest::RestartBody>()),
+        ("POST /failsafe", input_keys::<rest::FailsafeBody>()),
+        ("POST /witness", input_keys::<rest::WitnessBody>()),
+        ("POST /pgha/pooler/reconnect", input_keys::<rest::ReconnectBody>()),
+        ("POST /pgha/restore", input_keys::<wire::RestoreBody>()),
+        ("POST /pgha/backup", input_keys::<rest::BackupBody>()),
     ];
-    check("rest-requests", bodies(&Schema::input(&[CORE]), &types));
+    let mut entries = bodies(&types);
+    let alias: rest::SwitchoverBody = serde_json::from_value(json!({"member": "db1"})).unwrap();
+    entries.extend(
+        alias.candidate.iter().flat_map(|_| ["POST /switchover member", "POST /failover member"]).map(String::from),
+    );
+    check("rest-requests", entries);
 }
 
 #[test]
 fn released_rest_response_keys() {
     let types = [
-        ("GET /patroni", "PatroniStatus"),
-        ("GET /cluster", "ClusterView"),
-        ("GET /pgha", "PghaStatus"),
-        ("GET /pgha/discarded", "DiscardedList"),
-        ("GET /pgha/unanalyzed", "UnanalyzedList"),
-        ("GET /pgha/unlogged", "Unlogged"),
-        ("GET /pgha/backup", "BackupStatus"),
-        ("GET /pgha/backups", "Backups"),
-        ("GET /pgha/restore-test", "LastRestoreTest"),
-        ("POST /pgha/source", "SourceReport"),
-        ("GET /pgha/restore", "RestoreRecord"),
-        ("POST /pgha/restore-point", "RestorePoint"),
+        ("GET /patroni", output_keys::<rest::PatroniStatus>()),
+        ("GET /cluster", output_keys::<rest::ClusterView>()),
+        ("GET /pgha", output_keys::<rest::PghaStatus>()),
+        ("GET /pgha/discarded", output_keys::<rest::DiscardedList>()),
+        ("GET /pgha/unanalyzed", output_keys::<rest::UnanalyzedList>()),
+        ("GET /pgha/unlogged", output_keys::<rest::Unlogged>()),
+        ("GET /pgha/backup", output_keys::<rest::BackupStatus>()),
+        ("GET /pgha/backups", output_keys::<rest::Backups>()),
+        ("GET /pgha/restore-test", output_keys::<rest::LastRestoreTest>()),
+        ("POST /pgha/source", output_keys::<rest::SourceReport>()),
+        ("GET /pgha/restore", output_keys::<wire::RestoreRecord>()),
+        ("POST /pgha/restore-point", output_keys::<rest::RestorePoint>()),
     ];
-    let mut entries = bodies(&Schema::output(&[CORE]), &types);
+    let mut entries = bodies(&types);
     // These enums are converted to strings, so their values are not in the serde attributes.
     entries.extend(MemberState::KNOWN.iter().map(|state| format!("GET /patroni state={state}")));
     entries.extend(MemberRole::KNOWN.iter().map(|role| format!("GET /patroni role={role}")));

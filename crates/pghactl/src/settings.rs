@@ -15,6 +15,7 @@ const DEFAULT_SECRETS: &str = "/etc/pgha/secrets.toml";
 
 /// The whole of `pghactl.toml`.
 #[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct Document {
     cluster: Option<String>,
@@ -127,4 +128,12 @@ fn read(path: &Path) -> Result<Document, Failure> {
         let line = error.span().map_or(1, |span| text[..span.start].lines().count().max(1));
         wrong(format!("line {line}: {}", error.message()))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn released_keys() {
+        pgha_interface::check("pghactl-toml", pgha_interface::input_keys::<super::Document>());
+    }
 }

@@ -8,7 +8,7 @@ use crate::types::name::{SlotName, SystemId};
 use crate::wire::{PermanentSlot, SynchronousMode};
 
 /// Section `[bootstrap]`: the initial cluster settings.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Bootstrap {
     /// Where the first data comes from.
@@ -51,7 +51,7 @@ impl Bootstrap {
 }
 
 /// Where a new cluster gets its data. That also sets its first mode; later changes of the mode are recorded in ZooKeeper.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum DataOrigin {
     /// An existing data directory, else the newest backup, else `initdb`. The cluster has a primary.

@@ -34,7 +34,7 @@ impl Hooks {
 }
 
 /// Patroni's name for the role of a primary.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum PrimaryRole {
     /// Since Patroni 4.

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 /// Section `[journal]`: the record of the agent's observations and decisions, under `state_dir`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Journal {
     /// Whether the journal is written.

@@ -10,7 +10,7 @@ use crate::types::address::split_host_port;
 use crate::types::name::NodeName;
 
 /// Section `[pooler]`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Pooler {
     /// How long a drain waits for a transaction.
@@ -21,7 +21,7 @@ pub struct Pooler {
 }
 
 /// One of `[[pooler.balancers]]`. The addresses are `host:port`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PoolerHost {
     /// The host's name, for messages.

@@ -33,7 +33,7 @@ pub const REWIND_FUNCTIONS: [&str; 7] = [
 pub const SLOT_SYNC_DEFAULTS: [&str; 2] = ["event_triggers=off", "transaction_timeout=0"];
 
 /// Section `[postgres]`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Postgres {
     /// The major version of the programs and the data. The default is not written, because older agents refuse the key.
@@ -136,7 +136,7 @@ impl Postgres {
 }
 
 /// What starts PostgreSQL.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Supervisor {
     /// A separate systemd unit, started over D-Bus.

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 /// Section `[quarantine]`: diverged WAL that this member saved under `state_dir`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Quarantine {
     /// Above this size the oldest saved WAL that has no commit is deleted.

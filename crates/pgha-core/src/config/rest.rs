@@ -4,7 +4,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 /// Section `[rest]`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Rest {
     /// Address and port to listen on.
@@ -20,11 +20,12 @@ pub struct Rest {
     pub verify_client: VerifyClient,
     /// Networks from which changes are accepted, in addition to this host and the agents. If empty, all networks.
     #[serde(default)]
+    #[schemars(with = "Vec<String>")]
     pub allowlist: Vec<IpNet>,
 }
 
 /// The endpoints that are available without TLS.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Clear {
     /// All endpoints.
@@ -37,7 +38,7 @@ pub enum Clear {
 }
 
 /// Whether clients need a certificate. The values are Patroni's.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum VerifyClient {
     /// No certificate is requested; changes need the password.

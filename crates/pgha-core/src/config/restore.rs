@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 /// Section `[restore]`. `pgha-agent restore` reads it at each run.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Restore {
     /// The free space below which a copy removes itself; by default 5% of the file system, from 256 MiB to 10 GiB.

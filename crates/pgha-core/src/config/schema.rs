@@ -21,7 +21,7 @@ use crate::lease::timing::Timing;
 use crate::types::name::{ClusterName, NodeName};
 
 /// The contents of `agent.toml`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Config {
     /// The cluster's name.

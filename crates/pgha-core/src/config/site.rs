@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// Exactly one of `agents` and `hosts` is set. Members log in there with their own replication and rewind roles.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Site {
     /// The REST addresses of the members of another pgha cluster.
@@ -84,7 +84,7 @@ impl Site {
 }
 
 /// The values of libpq's `sslmode` that pgha supports.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum SslMode {
     /// No TLS.

@@ -8,7 +8,7 @@ use crate::types::name::{NodeName, ZoneName};
 use crate::wire::MemberTags;
 
 /// Section `[tags]`: Patroni's tags, with the same meanings, and custom tags.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Tags {
     /// Never promoted.
     #[serde(default, skip_serializing_if = "is_false")]

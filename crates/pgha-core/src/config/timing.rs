@@ -6,7 +6,7 @@ use crate::lease::timing::{Profile, Timing};
 use crate::types::time::Millis;
 
 /// Section `[timing]`: a profile, and individual values that override it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TimingSection {
     /// Supplies the values that are not set below.

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::tls::Tls;
 
 /// Section `[zookeeper]`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ZooKeeper {
     /// `host:port` of each server of the ensemble.

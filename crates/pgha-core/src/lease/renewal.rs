@@ -16,7 +16,7 @@ pub struct LastRenewal {
 }
 
 /// A renewal as members name it to each other. A bid that goes by it fails once either number is another.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct RenewalId {
     /// The leadership.
     pub epoch: Epoch,

@@ -15,7 +15,7 @@ pub const FREEZE_LIMIT: Millis = Millis::from_secs(60);
 pub const MAX_FAILOVER_DELAY: Millis = Millis::from_secs(60);
 
 /// A named set of timings.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Profile {
     /// One rack, quiet hosts: the lease lasts 4 s.

@@ -7,7 +7,7 @@ use crate::postgres::version::PgVersion;
 use crate::types::lsn::{Lsn, Timeline};
 
 /// The contents of all repositories.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Catalog {
     /// Each repository on its own.
     pub repositories: Vec<Repository>,
@@ -21,7 +21,7 @@ pub struct Catalog {
 }
 
 /// What a side copy or a clone can restore from before a major upgrade, or from before its revert.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct EarlierVersion {
     /// The major version.
     pub version: PgVersion,
@@ -32,7 +32,7 @@ pub struct EarlierVersion {
 }
 
 /// One pgBackRest repository.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Repository {
     /// The N of pgBackRest's `repoN` options.
     pub number: u32,
@@ -45,7 +45,7 @@ pub struct Repository {
 }
 
 /// The type of a backup.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum BackupKind {
     /// All files.
@@ -68,7 +68,7 @@ impl BackupKind {
 }
 
 /// A complete backup.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Backup {
     /// Its name in the repository.
     pub label: String,
@@ -95,7 +95,7 @@ pub struct Backup {
 }
 
 /// The recovery window of one branch of the cluster's history. Failovers continue a branch; a restore starts a new one.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Window {
     /// The last timeline of the branch.
     pub timeline: Timeline,
@@ -112,7 +112,7 @@ pub struct Window {
 }
 
 /// A backup and the unbroken WAL that follows it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Span {
     /// The earliest target time.
     pub from: Timestamp,
@@ -125,7 +125,7 @@ pub struct Span {
 }
 
 /// Consecutive WAL segments that are not in the archive.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Gap {
     /// The file name of the first one.
     pub first: String,

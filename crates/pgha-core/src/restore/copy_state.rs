@@ -12,7 +12,7 @@ use super::refusal::Refusal;
 use crate::types::lsn::{Lsn, Timeline};
 
 /// Identifies a copy, so that a confirmation cannot apply to a later one.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(transparent)]
 pub struct CopyId(pub String);
 

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::types::name::NodeName;
 
 /// One run of `pgha-agent restore test`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct TestResult {
     /// Where it ran.
     pub member: NodeName,

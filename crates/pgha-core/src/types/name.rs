@@ -31,7 +31,7 @@ fn check(what: &'static str, name: &str) -> Result<(), NameError> {
 macro_rules! name {
     ($(#[$doc:meta])* $type:ident, $what:literal) => {
         $(#[$doc])*
-        #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, schemars::JsonSchema)]
         #[serde(try_from = "String", into = "String")]
         pub struct $type(Arc<str>);
 
@@ -180,7 +180,8 @@ impl fmt::Display for StreamName {
 }
 
 /// A replication slot's name: 1 to 63 lower-case letters, digits and underscores (`ReplicationSlotValidateName`).
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, schemars::JsonSchema)]
+#[schemars(with = "String")]
 pub struct SlotName(Arc<str>);
 
 impl SlotName {
@@ -221,7 +222,7 @@ impl<'de> Deserialize<'de> for SlotName {
 }
 
 /// PostgreSQL's 64-bit system identifier, made by `initdb`, equal on every copy of one cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(transparent)]
 pub struct SystemId(pub u64);
 
@@ -232,7 +233,9 @@ impl fmt::Display for SystemId {
 }
 
 /// The number of one leadership: greater for each new owner of the `leader` znode, never used twice.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize, schemars::JsonSchema,
+)]
 #[serde(transparent)]
 pub struct Epoch(pub u64);
 

@@ -179,7 +179,7 @@ impl Member {
 }
 
 /// The old and the new value of a setting.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct ValueChange {
     /// What Postgres runs with.
     #[serde(deserialize_with = "text")]
@@ -190,7 +190,7 @@ pub struct ValueChange {
 }
 
 /// A restart at a set time.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct ScheduledRestart {
     /// The time, in ISO form.
     pub schedule: String,

@@ -10,7 +10,7 @@ use crate::types::lsn::Timeline;
 use crate::types::name::{Epoch, NodeName};
 
 /// The body of `POST /pgha/restore`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct RestoreBody {
     /// The member that has the copy.
     pub member: NodeName,
@@ -21,7 +21,7 @@ pub struct RestoreBody {
 document!(RestoreBody, "the restore request", "a JSON object with `member` and `copy`");
 
 /// The steps of a restore, in order.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RestorePhase {
     /// The member has yet to reserve a timeline.
@@ -62,7 +62,7 @@ impl fmt::Display for RestorePhase {
 }
 
 /// The current or most recent restore.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct RestoreRecord {
     /// The member that has the copy.
     pub member: NodeName,

@@ -37,7 +37,7 @@ pub fn follower() -> NodeName {
 }
 
 /// What the leader of a cluster is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Mode {
     /// The primary.
@@ -73,7 +73,7 @@ impl fmt::Display for Mode {
 }
 
 /// Increases with each promotion of a site. Of two primary sites, the one with the lower generation is fenced.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(transparent)]
 pub struct Generation(pub u32);
 

@@ -7,7 +7,7 @@ use super::codec;
 use crate::types::name::ZoneName;
 
 /// A member's tags; those that pgha does not know are kept.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(transparent)]
 pub struct MemberTags(pub Map<String, Value>);
 

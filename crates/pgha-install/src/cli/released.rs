@@ -1,15 +1,19 @@
-//! Checks the command line, exit codes, ports and the secrets file against the released interface.
+//! Checks the command line, exit codes, events, ports, inventory and secrets file against the released interface.
 
 use clap::{CommandFactory as _, Parser as _};
-use pgha_interface::{check, command_line};
+use pgha_interface::{check, command_line, input_keys, output_keys};
 
 use super::args::Cli;
 use super::exit::ExitStatus;
 use crate::commands::CommandError;
 use crate::credentials::secrets::Secrets;
 use crate::engine::outcome::Outcome;
-use crate::inventory;
+use crate::engine::plan::Plan;
 use crate::inventory::model::{self, Cluster};
+use crate::inventory::{self, Inventory};
+use crate::output::json::Line;
+use crate::roles::descriptor::StatusColumn;
+use crate::roles::registry;
 
 /// An inventory that sets no port, with an encrypted archive, one database and a pooler.
 fn example() -> Cluster {
@@ -41,6 +45,23 @@ fn released_exit_codes() {
         ("second interrupt", ExitStatus::Aborted as i32),
     ];
     check("pgha-install-exit-codes", cases.map(|(case, code)| format!("{code} {case}")));
+}
+
+#[test]
+fn released_inventory_keys() {
+    check("inventory", input_keys::<Inventory>());
+}
+
+#[test]
+fn released_events() {
+    let mut entries = output_keys::<Line<'_>>();
+    // The event carries the plan as a JSON value.
+    entries.extend(output_keys::<Plan>().iter().map(|key| format!("{{event=planned}}.plan.{key}")));
+    for column in registry::ALL.iter().flat_map(|role| role.reporting().status_columns()) {
+        let (StatusColumn::State(key, _) | StatusColumn::Version(key, _)) = column;
+        entries.push(format!("{{event=status}}.hosts[].{key}"));
+    }
+    check("pgha-install-events", entries);
 }
 
 #[test]

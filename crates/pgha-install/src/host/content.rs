@@ -7,7 +7,8 @@ use serde::{Serialize, Serializer};
 use sha2::{Digest as _, Sha256};
 
 /// Bytes and their checksum.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, schemars::JsonSchema)]
+#[schemars(with = "String")]
 pub struct Content {
     bytes: Arc<[u8]>,
     sum: String,

@@ -9,7 +9,7 @@ use serde::Serialize;
 use crate::host::content::Content;
 
 /// An idempotent change to a host, made as root.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, schemars::JsonSchema)]
 #[serde(tag = "do", rename_all = "snake_case")]
 pub enum Operation {
     /// Creates or atomically replaces a file.
@@ -90,7 +90,7 @@ pub enum Operation {
 }
 
 /// A file to create or replace.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, schemars::JsonSchema)]
 pub struct WriteFile {
     /// The absolute path.
     pub path: String,
@@ -105,7 +105,7 @@ pub struct WriteFile {
 }
 
 /// The owner, group and mode of a file or directory.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct Access {
     /// Permission bits.
     pub mode: u32,
@@ -116,7 +116,7 @@ pub struct Access {
 }
 
 /// What makes a unit run with its current inputs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Verb {
     /// It is not running.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::schedule::{TimeOfDay, Weekday};
 
 /// Section `[archive.s3]`: a repository in an S3-compatible object store.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct S3Section {
     /// DNS name of the server, without scheme, port or bucket.
@@ -42,7 +42,7 @@ pub struct S3Section {
 }
 
 /// pgBackRest's `repo-s3-uri-style`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize, Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum UriStyle {
     /// `https://BUCKET.ENDPOINT/`
@@ -53,7 +53,7 @@ pub enum UriStyle {
 }
 
 /// pgBackRest's `repo-s3-key-type`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum S3KeyType {
     /// An access key from the secrets file.
@@ -67,7 +67,7 @@ pub enum S3KeyType {
 }
 
 /// Section `[archive.restore_test]`.
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RestoreTestSection {
     /// Whether the test runs on a schedule.

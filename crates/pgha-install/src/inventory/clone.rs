@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use pgha_core::restore::Target;
 use pgha_core::types::name::ClusterName;
 use serde::Deserialize;
-use toml::Spanned;
 
 use super::backup_schema::S3Section;
 use super::backups::S3;
+use super::spanned::Spanned;
 
 /// Section `[clone]`, as the operator writes it.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CloneSection {
     /// Name of the source cluster.

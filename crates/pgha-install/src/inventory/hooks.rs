@@ -5,13 +5,14 @@ use std::path::{Path, PathBuf};
 
 use pgha_core::config::{HookAction, Hooks as HooksConfig, PrimaryRole};
 use serde::Deserialize;
-use toml::Spanned;
+
+use super::spanned::Spanned;
 
 /// Where the members have the scripts that the installer distributes.
 pub(crate) const SCRIPT_DIRECTORY: &str = "/usr/local/lib/pgha/hooks";
 
 /// Section `[hooks]`, as the operator writes it.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HooksSection {
     /// The command to run when PostgreSQL has started. A relative path is a script beside the inventory.

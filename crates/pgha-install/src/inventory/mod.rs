@@ -32,6 +32,7 @@ mod role;
 pub mod schedule;
 mod schema;
 pub mod setting;
+mod spanned;
 pub mod sql_objects;
 mod sql_schema;
 mod standby_cluster;
@@ -56,6 +57,7 @@ pub use schema::{
     ReadBalance, RepositorySection, RestSection, SlotSection, SlotType, SourceHostSection, SshSection, Synchronous,
     Tls, ZookeeperSection, ZookeeperTls,
 };
+pub use spanned::Spanned;
 pub use sql_schema::{DatabaseSection, RoleSection};
 pub use standby_cluster::{ExternalSource, Source, StandbyCluster, StandbyClusterSection};
 pub use time_limit::TimeLimit;

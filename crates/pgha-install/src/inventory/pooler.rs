@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::Deserialize;
-use toml::Spanned;
+
+use super::spanned::Spanned;
 
 /// Section `[pooler]`. Its presence installs PgBouncer on every host with the role `haproxy`.
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PoolerSection {
     /// Pooled port that always reaches the primary.
@@ -32,6 +33,7 @@ pub struct PoolerSection {
     pub lost_standby_timeout: Option<Spanned<u32>>,
     /// Further settings of `pgbouncer.ini`.
     #[serde(default)]
+    #[schemars(with = "BTreeMap<String, serde_json::Value>")]
     pub parameters: BTreeMap<Spanned<String>, Spanned<toml::Value>>,
 }
 

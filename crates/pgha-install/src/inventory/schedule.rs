@@ -6,7 +6,7 @@ use std::fmt;
 use serde::Deserialize;
 
 /// A time in the host's time zone, written as `02:30`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize, schemars::JsonSchema)]
 #[serde(try_from = "String")]
 pub struct TimeOfDay {
     pub(super) hour: u8,
@@ -32,7 +32,7 @@ impl fmt::Display for TimeOfDay {
 }
 
 /// A day of the week, spelled as in systemd's calendar events and numbered as in ISO 8601.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize, schemars::JsonSchema)]
 pub enum Weekday {
     /// Monday.
     Mon = 1,

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use pgha_core::config::{Clear, Tags, VerifyClient, WatchdogMode};
 use pgha_core::lease::timing::Profile;
+use pgha_core::postgres::version::PgVersion;
 use serde::Deserialize;
-use toml::Spanned;
 
 use super::backup_schema::{RestoreTestSection, S3Section};
 use super::clone::CloneSection;
@@ -14,13 +14,15 @@ use super::hooks::HooksSection;
 use super::pooler::PoolerSection;
 use super::role::Role;
 use super::schedule::{TimeOfDay, Weekday};
+use super::spanned::Spanned;
 use super::sql_schema::{DatabaseSection, RoleSection};
 use super::standby_cluster::StandbyClusterSection;
 use super::time_limit::TimeLimit;
 
 /// The whole file.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(title = "pgha inventory")]
 pub struct Inventory {
     /// Section `[cluster]`: name, PostgreSQL version and failover behavior.
     #[serde(default)]
@@ -63,7 +65,7 @@ pub struct Inventory {
 }
 
 /// Section `[cluster]`.
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterSection {
     /// Name of the cluster; part of every znode path and the name of the archive's stanza.
@@ -78,6 +80,8 @@ pub struct ClusterSection {
     /// Failsafe mode: whether a primary keeps running without ZooKeeper while all members promise not to take over.
     pub failsafe: Option<bool>,
     /// Major version of PostgreSQL.
+    // The parser takes any number, so that validation can explain which versions are supported.
+    #[schemars(extend("enum" = PgVersion::ALL))]
     pub postgres: Option<Spanned<u16>>,
     /// TCP port of PostgreSQL.
     pub port: Option<Spanned<u16>>,
@@ -99,7 +103,7 @@ pub struct ClusterSection {
 }
 
 /// Whether commits wait for a standby.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Synchronous {
     /// Commits never wait.
@@ -114,7 +118,7 @@ pub enum Synchronous {
 }
 
 /// Section `[ssh]`, and the table `ssh` of one host.
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SshSection {
     /// Login name.
@@ -132,7 +136,7 @@ pub struct SshSection {
 }
 
 /// Section `[archive]`.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Deserialize, schemars::JsonSchema)]
 #[serde(tag = "kind", rename_all = "lowercase", deny_unknown_fields)]
 pub enum ArchiveSection {
     /// A pgBackRest repository on the host with role `archive`.
@@ -168,7 +172,7 @@ pub enum ArchiveSection {
 }
 
 /// Section `[adopt]`.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AdoptSection {
     /// The system identifier of the source, as text.
@@ -186,7 +190,7 @@ pub struct AdoptSection {
 }
 
 /// What starts and stops the servers of a source.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Manager {
     /// Patroni.
@@ -196,7 +200,7 @@ pub enum Manager {
 }
 
 /// An entry of `[[adopt.hosts]]`.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SourceHostSection {
     /// Address for SSH, and the default of `cluster_address`.
@@ -219,7 +223,7 @@ pub struct SourceHostSection {
 }
 
 /// Section `[haproxy]`.
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HaproxySection {
     /// Port that always reaches the primary.
@@ -250,7 +254,7 @@ pub struct HaproxySection {
 }
 
 /// HAProxy's `balance` algorithm on the read port.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize, serde::Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize, serde::Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ReadBalance {
     /// The standby with the fewest sessions.
@@ -261,7 +265,7 @@ pub enum ReadBalance {
 }
 
 /// Section `[zookeeper]`.
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ZookeeperSection {
     /// Closes the plaintext port that an upgraded cluster has kept.
@@ -269,7 +273,7 @@ pub struct ZookeeperSection {
 }
 
 /// There is no way back to plaintext: the znodes keep their ACL.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ZookeeperTls {
     /// Clients need a certificate.
@@ -277,7 +281,7 @@ pub enum ZookeeperTls {
 }
 
 /// Section `[rest]`: access to the agents' REST API.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct RestSection {
     /// Which requests other hosts may send without TLS.
@@ -295,11 +299,12 @@ impl Default for RestSection {
 }
 
 /// Section `[postgres]`.
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PostgresSection {
     /// Settings of `postgresql.conf`.
     #[serde(default)]
+    #[schemars(with = "BTreeMap<String, serde_json::Value>")]
     pub parameters: BTreeMap<Spanned<String>, Spanned<toml::Value>>,
     /// Lines of `pg_hba.conf` between those for pgha's own roles and those for `clients`.
     #[serde(default)]
@@ -348,7 +353,7 @@ pub struct PostgresSection {
 }
 
 /// An entry of `[postgres.slots]`, as in the cluster setting `slots`.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SlotSection {
     /// Defaults to `logical` if there is a `database`, and else to `physical`.
@@ -361,7 +366,7 @@ pub struct SlotSection {
 }
 
 /// The type of a replication slot.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum SlotType {
     /// For a WAL receiver.
@@ -371,7 +376,7 @@ pub enum SlotType {
 }
 
 /// Section `[postgres.repository]`: apt.postgresql.org, or a mirror of it.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RepositorySection {
     /// URL of the repository. Defaults to `https://apt.postgresql.org/pub/repos/apt`.
@@ -381,7 +386,7 @@ pub struct RepositorySection {
 }
 
 /// Whether connections to PostgreSQL use TLS.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Tls {
     /// Clients and members must use TLS.
@@ -394,7 +399,7 @@ pub enum Tls {
 }
 
 /// An entry of `[[hosts]]`.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HostSection {
     /// Name of the host, and of the member that runs on it.
@@ -417,6 +422,7 @@ pub struct HostSection {
     pub delay: Option<Spanned<String>>,
     /// Settings of `postgresql.conf` on this member alone.
     #[serde(default)]
+    #[schemars(with = "BTreeMap<String, serde_json::Value>")]
     pub parameters: BTreeMap<Spanned<String>, Spanned<toml::Value>>,
 }
 

@@ -100,7 +100,7 @@ impl fmt::Display for Expiry {
 }
 
 /// A database.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct Database {
     /// Name of the database.
     pub name: String,

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
-use toml::Spanned;
+
+use super::spanned::Spanned;
 
 /// An entry of `[[roles]]`. An omitted key leaves that attribute of an existing role unchanged.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RoleSection {
     /// Name of the PostgreSQL role.
@@ -14,6 +15,7 @@ pub struct RoleSection {
     /// `LOGIN`. A new role has it unless this is `false`.
     pub login: Option<bool>,
     /// Whether it has a password, which is kept in the secrets file. A new login role gets one unless this is `false`.
+    #[schemars(with = "Option<serde_json::Value>")]
     pub password: Option<Spanned<toml::Value>>,
     /// `SUPERUSER`.
     pub superuser: Option<bool>,
@@ -30,16 +32,18 @@ pub struct RoleSection {
     /// `CONNECTION LIMIT`; -1 means no limit.
     pub connection_limit: Option<Spanned<i32>>,
     /// When the password expires: a date, a time with an offset, or `"infinity"`.
+    #[schemars(with = "Option<serde_json::Value>")]
     pub valid_until: Option<Spanned<toml::Value>>,
     /// The roles of which it is a member.
     pub member_of: Option<Vec<Spanned<String>>>,
     /// Defaults for its sessions, as with `ALTER ROLE ... SET`.
     #[serde(default)]
+    #[schemars(with = "BTreeMap<String, serde_json::Value>")]
     pub settings: BTreeMap<Spanned<String>, Spanned<toml::Value>>,
 }
 
 /// An entry of `[[databases]]`. An omitted key leaves that attribute of an existing database unchanged.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DatabaseSection {
     /// Name of the database.
@@ -58,12 +62,15 @@ pub struct DatabaseSection {
     pub connection_limit: Option<Spanned<i32>>,
     /// Defaults for its sessions, as with `ALTER DATABASE ... SET`.
     #[serde(default)]
+    #[schemars(with = "BTreeMap<String, serde_json::Value>")]
     pub settings: BTreeMap<Spanned<String>, Spanned<toml::Value>>,
     /// Its schemas: names, or tables with `name` and `owner`.
     #[serde(default)]
+    #[schemars(with = "Vec<serde_json::Value>")]
     pub schemas: Vec<Spanned<toml::Value>>,
     /// Its extensions: names, or tables with `name`, `schema` and `version`.
     #[serde(default)]
+    #[schemars(with = "Vec<serde_json::Value>")]
     pub extensions: Vec<Spanned<toml::Value>>,
     /// Roles that may read, and not modify, all present and future tables.
     #[serde(default)]

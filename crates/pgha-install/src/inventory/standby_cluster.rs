@@ -7,12 +7,12 @@ use pgha_core::config::SslMode;
 use pgha_core::types::address::Address;
 use pgha_core::types::name::SlotName;
 use serde::Deserialize;
-use toml::Spanned;
 
 use super::backups::CaFile;
+use super::spanned::Spanned;
 
 /// Section `[standby_cluster]`, as the operator writes it.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StandbyClusterSection {
     /// The inventory of another pgha cluster, relative to this one.

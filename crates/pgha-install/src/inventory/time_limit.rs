@@ -7,7 +7,7 @@ use serde::Deserialize;
 const MAX_SECONDS: u32 = 24 * 24 * 3600;
 
 /// A number of seconds, or no limit.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, schemars::JsonSchema)]
 #[serde(try_from = "String")]
 pub struct TimeLimit(pub Option<u32>);
 

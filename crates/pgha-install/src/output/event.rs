@@ -13,7 +13,7 @@ use super::status::{HostStatus, RunRecord};
 use super::workflow::WorkflowStep;
 
 /// One event of a run.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, schemars::JsonSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum Event {
     /// A run starts. Always the first event.
@@ -203,7 +203,7 @@ impl Event {
 }
 
 /// A failure: where, doing what, why, and what to try.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct Failure {
     /// The host, if the failure concerns one.
     pub host: Option<String>,

@@ -18,8 +18,8 @@ const PHASES: [&str; 5] = ["packages and files", "ZooKeeper", "services", "agent
 /// Writes one line per event to `W`.
 pub(super) struct Json<W>(W);
 
-#[derive(Serialize)]
-struct Line<'a> {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct Line<'a> {
     time: Timestamp,
     #[serde(flatten)]
     event: &'a Event,

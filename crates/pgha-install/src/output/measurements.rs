@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 /// The measurements of one host.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Measurements {
     /// Round trip to each other host, in milliseconds, by its address.
     pub round_trips: BTreeMap<String, f64>,
@@ -28,7 +28,7 @@ pub struct Measurements {
 }
 
 /// The measurements of all hosts, as they are stored next to the inventory.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct SavedMeasurements {
     /// When they were measured.
     pub at: jiff::Timestamp,

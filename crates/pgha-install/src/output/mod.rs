@@ -3,7 +3,7 @@
 mod bars;
 pub mod drill;
 pub mod event;
-mod json;
+pub(crate) mod json;
 pub mod measurements;
 mod plain;
 mod rehearsal;

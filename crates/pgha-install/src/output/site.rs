@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::restore::{duration, size};
 
 /// The state of one site.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct SiteSummary {
     /// The name of its cluster.
     pub cluster: String,
@@ -26,7 +26,7 @@ pub struct SiteSummary {
 }
 
 /// One member of a site.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct SiteMember {
     /// Its name.
     pub name: String,

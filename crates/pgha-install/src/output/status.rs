@@ -10,7 +10,7 @@ use super::measurements::{self, SavedMeasurements};
 use super::restore::{self, SideCopy};
 
 /// The state of one host.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct HostStatus {
     /// The host's name.
     pub host: String,
@@ -39,7 +39,7 @@ pub struct HostStatus {
 }
 
 /// An earlier run that made changes.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct RunRecord {
     /// When it started to apply changes.
     pub at: String,

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 /// One step of a workflow.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, schemars::JsonSchema)]
 pub struct WorkflowStep {
     /// What the step does.
     pub name: String,

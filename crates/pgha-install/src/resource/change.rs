@@ -5,7 +5,7 @@ use serde::Serialize;
 use crate::host::operation::Operation;
 
 /// A difference, and what removes it.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, schemars::JsonSchema)]
 pub struct Change {
     /// What kind of change it is.
     pub kind: ChangeKind,
@@ -22,7 +22,7 @@ pub struct Change {
 }
 
 /// Why a change needs confirmation.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Danger {
     /// It removes or overwrites something that pgha did not create.
@@ -32,7 +32,7 @@ pub enum Danger {
 }
 
 /// What kind of change it is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ChangeKind {
     /// The resource is created.

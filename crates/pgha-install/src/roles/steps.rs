@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::resource::{Directory, File, Resource};
 
 /// The phases of a run, in order. All hosts finish one phase before any starts the next.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Phase {
     /// Packages, users, files.

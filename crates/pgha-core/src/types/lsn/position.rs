@@ -8,7 +8,9 @@ use serde::{Deserialize, Serialize};
 /// A byte position in the write-ahead log (`pg_lsn`).
 ///
 /// Printed as PostgreSQL prints it (`16/B374D848`); as a number in JSON, as Patroni's documents hold it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize, schemars::JsonSchema,
+)]
 #[serde(transparent)]
 pub struct Lsn(pub u64);
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::position::Lsn;
 
 /// A timeline number (`TimeLineID`), 1 or greater in a running cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(transparent)]
 pub struct Timeline(pub u32);
 

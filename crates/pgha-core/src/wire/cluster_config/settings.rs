@@ -19,7 +19,8 @@ pub(super) const SYNCHRONOUS_MODE: &str = "synchronous_mode";
 pub const STRICT_BY_DEFAULT: &str = "strict_by_default";
 
 /// Whether commits wait for standbys, and which.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, schemars::JsonSchema)]
+#[schemars(with = "serde_json::Value")]
 pub enum SynchronousMode {
     /// They do not wait.
     #[default]

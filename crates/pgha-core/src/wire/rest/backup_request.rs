@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::wire::codec::document;
 
 /// The body of `POST /pgha/backup`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct BackupBody {
     /// A full backup instead of a differential one.
@@ -17,7 +17,7 @@ pub struct BackupBody {
 document!(BackupBody, "the body of /pgha/backup", "a JSON object with an optional boolean `full`");
 
 /// Identifies a request. Requests are served in the order of their IDs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(transparent)]
 pub struct BackupId(pub u64);
 
@@ -28,7 +28,7 @@ impl fmt::Display for BackupId {
 }
 
 /// The progress of a request, which takes one backup in each repository.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct BackupStatus {
     /// The request.
     pub id: BackupId,
@@ -41,7 +41,7 @@ pub struct BackupStatus {
 document!(BackupStatus, "the response of /pgha/backup", "a JSON object with `id`, `state` and `attempts`");
 
 /// How far a request is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum BackupState {
     /// It waits for the archive host, which takes one backup at a time.
@@ -55,7 +55,7 @@ pub enum BackupState {
 }
 
 /// One run of `pgbackrest backup`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct BackupAttempt {
     /// pgBackRest's number of the repository.
     pub repository: u32,

@@ -7,7 +7,7 @@ use crate::restore::{Catalog, TestResult};
 use crate::wire::codec::document;
 
 /// The backups and recovery windows, with the last restore test.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Backups {
     /// The contents of the repositories.
     #[serde(flatten)]
@@ -22,7 +22,7 @@ pub struct Backups {
 document!(Backups, "the body of /pgha/backups", "a JSON object with `repositories` and `windows`");
 
 /// The newest restore test that a member has run, or has learned of as the primary.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct LastRestoreTest {
     /// `None` before the first test.
     pub restore_test: Option<TestResult>,

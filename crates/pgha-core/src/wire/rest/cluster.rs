@@ -22,7 +22,7 @@ use crate::wire::sync::SyncRecord;
 use crate::wire::tags::MemberTags;
 
 /// The whole cluster as one member sees it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct ClusterView {
     /// Every member, by name.
     pub members: Vec<MemberView>,
@@ -49,7 +49,7 @@ pub struct ClusterView {
 document!(ClusterView, "the body of /cluster", "a JSON object with `members`");
 
 /// One member in [`ClusterView`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct MemberView {
     /// Its name.
     pub name: String,
@@ -117,7 +117,7 @@ impl MemberView {
 }
 
 /// A switchover at a set time that was refused.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct RefusedSwitchover {
     /// When it was to be, in ISO form.
     pub at: String,
@@ -126,7 +126,7 @@ pub struct RefusedSwitchover {
 }
 
 /// A switchover at a set time.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct ScheduledSwitchover {
     /// When, in ISO form.
     pub at: String,
@@ -139,7 +139,7 @@ pub struct ScheduledSwitchover {
 }
 
 /// What a member is, for people.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(from = "String", into = "String")]
 pub enum ViewRole {
     /// It takes writes.
@@ -195,7 +195,8 @@ impl From<ViewRole> for String {
 }
 
 /// A position in the write-ahead log, as text.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, schemars::JsonSchema)]
+#[schemars(with = "String")]
 pub enum Position {
     /// The member has said it.
     At(Lsn),
@@ -236,7 +237,8 @@ impl<'de> Deserialize<'de> for Position {
 }
 
 /// Bytes that a member is behind the leader.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, schemars::JsonSchema)]
+#[schemars(with = "serde_json::Value")]
 pub enum Lag {
     /// So many.
     Bytes(u64),

@@ -8,14 +8,14 @@ use crate::types::lsn::{Lsn, Timeline};
 use crate::wire::codec::document;
 
 /// All that a member has put into quarantine and read, the oldest first.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(transparent)]
 pub struct DiscardedList(pub Vec<Discarded>);
 
 document!(DiscardedList, "the body of /pgha/discarded", "a JSON array of objects with `quarantine` and `timeline`");
 
 /// What was beyond the point at which one history parted from the cluster's.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Discarded {
     /// The directory on the member's host that keeps the WAL.
     pub quarantine: String,
@@ -45,7 +45,7 @@ const fn kept() -> bool {
 document!(Discarded, "a list of discarded transactions", "a JSON object with `quarantine` and `timeline`");
 
 /// A committed transaction.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct DiscardedTransaction {
     /// Its number.
     pub xid: u32,
@@ -56,14 +56,14 @@ pub struct DiscardedTransaction {
 }
 
 /// The directories of a member's quarantine that [`DiscardedList`] does not cover completely.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(transparent)]
 pub struct UnanalyzedList(pub Vec<Unanalyzed>);
 
 document!(UnanalyzedList, "the body of /pgha/unanalyzed", "a JSON array of objects with `quarantine` and `state`");
 
 /// WAL that may contain discarded transactions.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Unanalyzed {
     /// The directory on the member's host.
     pub quarantine: String,
@@ -73,7 +73,7 @@ pub struct Unanalyzed {
 }
 
 /// Why a directory has no list of transactions.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(tag = "state", rename_all = "snake_case")]
 pub enum AnalysisState {
     /// The WAL is still being saved, or that has failed.

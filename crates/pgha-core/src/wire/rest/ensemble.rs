@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 /// How ZooKeeper is.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct EnsembleView {
     /// Its servers, in the order of the configuration.
     pub servers: Vec<ServerView>,
@@ -14,7 +14,7 @@ pub struct EnsembleView {
 }
 
 /// One server.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct ServerView {
     /// Its `host:port`.
     pub address: String,
@@ -35,7 +35,7 @@ pub struct ServerView {
 }
 
 /// How a server is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ServerHealth {
     /// It serves.

@@ -13,7 +13,7 @@ use crate::wire::codec::document;
 use crate::wire::iso_time::IsoTime;
 
 /// Why a member is what it is: what its last decision was, and on what ground it leads if it does.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct PghaStatus {
     /// The member.
     pub name: NodeName,
@@ -103,7 +103,7 @@ impl PghaStatus {
 }
 
 /// A disturbance that ended with the same leader and the same postmaster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct DisturbanceView {
     /// A code that does not change between versions.
     pub cause: String,
@@ -120,7 +120,7 @@ pub struct DisturbanceView {
 }
 
 /// How a member has become the primary, and where the time went.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Takeover {
     /// The leadership that began so.
     pub epoch: Epoch,
@@ -132,7 +132,7 @@ pub struct Takeover {
 }
 
 /// A standing condition of a member.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct FindingView {
     /// A word that does not change between versions.
     pub code: String,

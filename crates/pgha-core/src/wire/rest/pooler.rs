@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::wire::codec::document;
 
 /// The body of `POST /pgha/pooler/reconnect`.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ReconnectBody {
     /// Only the connections to this database.

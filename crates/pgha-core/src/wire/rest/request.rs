@@ -16,7 +16,7 @@ use crate::wire::error::WireError;
 use crate::wire::member::host_and_port;
 
 /// `POST /switchover` and `POST /failover`.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct SwitchoverBody {
     /// The leader that shall step down.
     #[serde(default, deserialize_with = "name", skip_serializing_if = "Option::is_none")]
@@ -35,7 +35,7 @@ pub struct SwitchoverBody {
 document!(SwitchoverBody, "the request body", "a JSON object with `leader`, `candidate` and `scheduled_at`");
 
 /// `POST /restart`.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct RestartBody {
     /// Only if the member has this role.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -89,7 +89,7 @@ impl RestartBody {
 const CONDITIONS: [&str; 6] = ["role", "postgres_version", "timeout", "restart_pending", "schedule", "force"];
 
 /// `POST /witness`: a member that hears nothing of a leader asks whether another one does.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct WitnessBody {
     /// The leader.
     pub member: NodeName,
@@ -98,7 +98,7 @@ pub struct WitnessBody {
 document!(WitnessBody, "the request body", "a JSON object with `member`");
 
 /// `POST /failsafe`: a primary that has lost `ZooKeeper` asks whether it may go on.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct FailsafeBody {
     /// The primary.
     pub name: NodeName,

@@ -6,7 +6,7 @@ use crate::types::lsn::{Lsn, Timeline};
 use crate::wire::codec::document;
 
 /// A restore point, followed by an empty transaction and a WAL switch.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct RestorePoint {
     /// Its name, for `recovery_target_name`.
     pub name: String,

@@ -75,7 +75,7 @@ pub struct StandbyLeader {
 }
 
 /// A site's role and this member's lag, for operators.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct SiteStatus {
     /// This site's mode.
     pub mode: Mode,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::wire::codec::document;
 
 /// The result of a scan that was made for this request.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 pub struct SourceReport {
     /// A file on which `pg_rewind` would fail, and why.

@@ -13,7 +13,7 @@ use crate::wire::state::{MemberRole, MemberState};
 use crate::wire::tags::MemberTags;
 
 /// What a member says of itself, to its peers too. Keys that are false or unknown are left out.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct PatroniStatus {
     /// What its Postgres is doing.
     pub state: MemberState,
@@ -119,7 +119,7 @@ impl PatroniStatus {
 }
 
 /// Where a member is in the write-ahead log.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(untagged)]
 pub enum Xlog {
     /// A primary.
@@ -155,7 +155,7 @@ impl Xlog {
 }
 
 /// One line of `pg_stat_replication`.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 pub struct Replication {
     /// The role it connects as.
@@ -173,7 +173,7 @@ pub struct Replication {
 }
 
 /// Which agent of which cluster answers.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct About {
     /// The agent's version.
     pub version: String,

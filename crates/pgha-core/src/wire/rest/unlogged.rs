@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::wire::codec::document;
 
 /// Unlogged tables that are not empty, and unlogged sequences that have been used.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Unlogged {
     /// The first [`Self::NAMED`] of them, as `database.schema.name`; tables come before sequences.
     pub relations: Vec<String>,

@@ -21,7 +21,7 @@ use crate::roles::legacy::Order;
 use crate::roles::{Blueprint, changes_timing, compare_lease, upgrade_state};
 
 /// All changes of one pass.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, schemars::JsonSchema)]
 pub struct Plan {
     /// On each host, in the order of the inventory.
     pub hosts: Vec<HostPlan>,

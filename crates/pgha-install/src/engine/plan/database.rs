@@ -17,7 +17,7 @@ use crate::roles::postgres::names::SECRETS;
 use crate::roles::{Blueprint, site};
 
 /// The changes inside PostgreSQL.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct DatabasePlan {
     /// The database owners that `objects` creates.
     pub owners: Vec<String>,

@@ -10,7 +10,7 @@ use crate::inventory::address::HostAddress;
 use crate::roles::{Blueprint, planned_voters};
 
 /// A change of the ensemble's voters. Each is a host name, or an address if the inventory has no such host.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct EnsembleChange {
     /// The current voters.
     pub before: Vec<String>,

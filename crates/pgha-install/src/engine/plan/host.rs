@@ -16,7 +16,7 @@ use crate::roles::template::RenderError;
 use crate::roles::{Blueprint, Phase, legacy, registry};
 
 /// The changes on one host.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, schemars::JsonSchema)]
 pub struct HostPlan {
     /// Name of the host.
     pub host: String,
@@ -31,7 +31,7 @@ pub struct HostPlan {
 }
 
 /// The change of one resource.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, schemars::JsonSchema)]
 pub struct Item {
     /// The phase in which it is applied.
     pub phase: Phase,

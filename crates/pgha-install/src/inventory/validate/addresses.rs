@@ -1,11 +1,10 @@
 //! Addresses of hosts, and the address families that follow from them and from `cluster.ipv6`.
 
-use toml::Spanned;
-
 use crate::inventory::address::HostAddress;
 use crate::inventory::network::{Families, Family, Network};
 use crate::inventory::problem::Problems;
 use crate::inventory::schema::{HostSection, Inventory};
+use crate::inventory::spanned::Spanned;
 
 /// The stand-in for an invalid address lets the other checks go on.
 pub(super) fn address(given: &Spanned<String>, problems: &mut Problems) -> HostAddress {

@@ -7,7 +7,6 @@ use pgha_core::config::{SslMode, Tags};
 use pgha_core::types::address::Address;
 use pgha_core::types::name::{NodeName, SystemId};
 use pgha_core::wire::site;
-use toml::Spanned;
 
 use super::{ssh, values};
 use crate::inventory::address::HostAddress;
@@ -16,6 +15,7 @@ use crate::inventory::model::Host;
 use crate::inventory::problem::Problems;
 use crate::inventory::role::Role;
 use crate::inventory::schema::{Inventory, Manager, SourceHostSection};
+use crate::inventory::spanned::Spanned;
 use crate::inventory::standby_cluster::{ExternalSource, Source, StandbyCluster};
 use crate::ssh::openssh::Lookup;
 

@@ -4,12 +4,12 @@ use std::path::PathBuf;
 
 use pgha_core::postgres::hba::{check_ident, fields, option};
 use pgha_core::postgres::version::PgVersion;
-use toml::Spanned;
 
 use crate::inventory::authentication::Authentication;
 use crate::inventory::backups::CaFile;
 use crate::inventory::problem::Problems;
 use crate::inventory::schema::{PostgresSection, Tls};
+use crate::inventory::spanned::Spanned;
 
 pub(super) fn authentication(
     section: &PostgresSection,

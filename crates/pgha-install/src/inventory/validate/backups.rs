@@ -4,14 +4,13 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::Path;
 
-use toml::Spanned;
-
 use super::values::is_plain_path;
 use crate::inventory::backup_schema::{RestoreTestSection, S3KeyType, S3Section, UriStyle};
 use crate::inventory::backups::{Backups, CaFile, Repository, RestoreTest, Retention, S3, S3Credentials};
 use crate::inventory::problem::Problems;
 use crate::inventory::schedule::{TimeOfDay, Weekday};
 use crate::inventory::schema::ArchiveSection;
+use crate::inventory::spanned::Spanned;
 
 const DEFAULT_REPOSITORY: Repository = Repository { retention: Retention::Count(2), keep_diff: None, encrypt: false };
 const DEFAULT_PROCESSES: u8 = 4;

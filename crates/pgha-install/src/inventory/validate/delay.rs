@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use pgha_core::postgres::parameters::value::{Unit, parse_bool, parse_int};
 use pgha_core::wire::MemberTags;
 use serde::Deserialize;
-use toml::{Spanned, Value};
+use toml::Value;
 
 use crate::inventory::backups::Retention;
 use crate::inventory::model::{Archive, Host};
 use crate::inventory::problem::Problems;
 use crate::inventory::role::Role;
 use crate::inventory::schema::{HostSection, Inventory, Synchronous};
+use crate::inventory::spanned::Spanned;
 
 /// Feedback would make the primary keep dead rows for the length of the delay.
 const FEEDBACK: &str = "hot_standby_feedback";

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use pgha_core::types::name::NodeName;
-use toml::Spanned;
 
 use super::{addresses, ssh, zones};
 use crate::inventory::address::HostAddress;
@@ -12,6 +11,7 @@ use crate::inventory::model::Host;
 use crate::inventory::problem::Problems;
 use crate::inventory::role::Role;
 use crate::inventory::schema::{HostSection, Inventory};
+use crate::inventory::spanned::Spanned;
 use crate::ssh::openssh::{Lookup, expand_home};
 
 pub(super) fn hosts(inventory: &Inventory, ssh_config: Lookup<'_>, problems: &mut Problems) -> Vec<Host> {

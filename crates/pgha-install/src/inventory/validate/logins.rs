@@ -1,11 +1,11 @@
 //! The keys of `[postgres]` for roles and passwords that existed before the cluster.
 
 use pgha_core::config::{REWIND_USER, SUPERUSER};
-use toml::Spanned;
 
 use crate::inventory::model::{Database, Logins, POOLER_ROLE};
 use crate::inventory::problem::Problems;
 use crate::inventory::schema::Inventory;
+use crate::inventory::spanned::Spanned;
 
 pub(super) fn logins(inventory: &Inventory, databases: &[Database], problems: &mut Problems) -> Logins {
     let section = &inventory.postgres;

@@ -6,10 +6,10 @@ use pgha_core::postgres::parameters::risks::cluster_wide_risk;
 use pgha_core::postgres::parameters::start::{UnknownHost, misfits};
 use pgha_core::postgres::parameters::{Catalog, Checked, Refusal, owned};
 use pgha_core::postgres::version::PgVersion;
-use toml::Spanned;
 
 use crate::inventory::problem::Problems;
 use crate::inventory::schema::PostgresSection;
+use crate::inventory::spanned::Spanned;
 
 /// Settings that pgha owns, and that a release accepted in `[postgres.parameters]`. Its inventories must still load.
 const ONCE_ACCEPTED: [&str; 3] = ["archive_cleanup_command", "recovery_end_command", "update_process_title"];

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use pgha_core::config;
-use toml::{Spanned, Value};
+use toml::Value;
 
 use super::values;
 use crate::inventory::model::POOLER_ROLE;
@@ -12,6 +12,7 @@ use crate::inventory::pooler::{Pooler, PoolerSection};
 use crate::inventory::problem::Problems;
 use crate::inventory::role::Role;
 use crate::inventory::schema::Inventory;
+use crate::inventory::spanned::Spanned;
 
 const MAX_CLIENT_CONN: u32 = 10_000;
 /// With the server connections, this stays below `LimitNOFILE` of `pgha-pgbouncer@.service`.

@@ -2,8 +2,6 @@
 
 use std::ops::Range;
 
-use toml::Spanned;
-
 use crate::inventory::model::{
     Archive, Haproxy, PGBACKREST_PORT, POOLER_RELAY_PORTS, REST_PORT, ZOOKEEPER_PEER_PORTS, ZOOKEEPER_TLS_PORT,
 };
@@ -11,6 +9,7 @@ use crate::inventory::pooler::Pooler;
 use crate::inventory::problem::Problems;
 use crate::inventory::role::Role;
 use crate::inventory::schema::Inventory;
+use crate::inventory::spanned::Spanned;
 
 /// A port of one host, and what listens there.
 struct Listener {

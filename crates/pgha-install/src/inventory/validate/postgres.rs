@@ -5,13 +5,13 @@ use std::path::PathBuf;
 use pgha_core::config;
 use pgha_core::postgres::hba;
 use pgha_core::postgres::version::PgVersion;
-use toml::Spanned;
 
 use super::values::{self, is_plain_path};
 use crate::inventory::network::AllowedNetwork;
 use crate::inventory::paths::overlaps_data_dir;
 use crate::inventory::problem::Problems;
 use crate::inventory::schema::{PostgresSection, Tls};
+use crate::inventory::spanned::Spanned;
 
 pub(super) fn hba(section: &PostgresSection, version: PgVersion, problems: &mut Problems) -> Vec<String> {
     let mut hba = Vec::new();

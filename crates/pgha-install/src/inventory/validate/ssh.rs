@@ -117,9 +117,8 @@ fn jump_hosts(text: &str, ssh_config: Lookup<'_>, depth: usize) -> Option<Vec<Ju
 
 #[cfg(test)]
 mod tests {
-    use toml::Spanned;
-
     use super::*;
+    use crate::inventory::spanned::Spanned;
 
     /// A sample `~/.ssh/config`.
     fn ssh_config(name: &str) -> Settings {
@@ -141,7 +140,8 @@ mod tests {
 
     #[test]
     fn the_inventory_overrides_the_openssh_configuration() {
-        let own = SshSection { user: Some(Spanned::new(0..0, "ops".to_owned())), ..SshSection::default() };
+        let own =
+            SshSection { user: Some(Spanned(toml::Spanned::new(0..0, "ops".to_owned()))), ..SshSection::default() };
         let login = login(&SshSection::default(), &own, &ssh_config("db1"), &ssh_config, &mut Problems::default());
         assert_eq!((login.user.as_str(), login.port, login.sudo), ("ops", 2222, true));
         let Route::ProxyJump(jump_hosts) = login.route else { panic!("{:?}", login.route) };

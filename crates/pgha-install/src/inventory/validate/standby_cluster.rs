@@ -4,13 +4,13 @@ use pgha_core::config::{REPLICATION_USER, SslMode};
 use pgha_core::types::address::Address;
 use pgha_core::types::name::SlotName;
 use pgha_core::wire::site;
-use toml::Spanned;
 
 use super::logins::replication_user;
 use crate::inventory::backups::CaFile;
 use crate::inventory::model::Database;
 use crate::inventory::problem::Problems;
 use crate::inventory::schema::Inventory;
+use crate::inventory::spanned::Spanned;
 use crate::inventory::standby_cluster::{ExternalSource, Source, StandbyCluster, StandbyClusterSection};
 
 pub(super) fn standby_cluster(

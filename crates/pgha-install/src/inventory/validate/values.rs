@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use ipnet::IpNet;
-use toml::Spanned;
 
 use crate::inventory::network::{AllowedNetwork, parse_cidr};
 use crate::inventory::problem::Problems;
+use crate::inventory::spanned::Spanned;
 
 pub(super) fn port(given: Option<&Spanned<u16>>, default: u16, key: &str, problems: &mut Problems) -> u16 {
     if let Some(port) = given

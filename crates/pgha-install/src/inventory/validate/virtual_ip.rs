@@ -2,14 +2,13 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use toml::Spanned;
-
 use crate::inventory::address::{AddressError, HostAddress};
 use crate::inventory::model::Host;
 use crate::inventory::network::Family;
 use crate::inventory::problem::Problems;
 use crate::inventory::role::Role;
 use crate::inventory::schema::HaproxySection;
+use crate::inventory::spanned::Spanned;
 use crate::inventory::virtual_ip::VirtualIp;
 
 /// The longest interface name that Linux allows.

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use serde::{Serialize, Serializer};
 
 /// What a drill does to the cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Fault {
     /// A planned change of primary.
@@ -42,7 +42,7 @@ impl Fault {
 }
 
 /// What the writer saw of one fault. Points in time count from the start of the writer.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, schemars::JsonSchema)]
 pub struct FaultResult {
     /// The fault.
     pub fault: Fault,
@@ -54,15 +54,19 @@ pub struct FaultResult {
     pub led_zookeeper: bool,
     /// When the fault began.
     #[serde(rename = "started_seconds", serialize_with = "seconds")]
+    #[schemars(with = "f64")]
     pub started: Duration,
     /// When the drill stopped waiting for the recovery.
     #[serde(rename = "ended_seconds", serialize_with = "seconds")]
+    #[schemars(with = "f64")]
     pub ended: Duration,
     /// The last acknowledgement before the write gap.
     #[serde(rename = "gap_started_seconds", serialize_with = "seconds")]
+    #[schemars(with = "f64")]
     pub gap_started: Duration,
     /// The longest time between two acknowledged commits.
     #[serde(rename = "write_gap_seconds", serialize_with = "seconds")]
+    #[schemars(with = "f64")]
     pub write_gap: Duration,
     /// Failed inserts and connection attempts.
     pub errors: usize,
@@ -70,6 +74,7 @@ pub struct FaultResult {
     pub rows_lost: Option<usize>,
     /// From the start of the fault, or from the end of an isolation; `None` if health did not return.
     #[serde(rename = "time_to_health_seconds", serialize_with = "optional_seconds")]
+    #[schemars(with = "Option<f64>")]
     pub time_to_health: Option<Duration>,
     /// The first step that failed, and why.
     pub failure: Option<String>,
@@ -83,7 +88,7 @@ impl FaultResult {
 }
 
 /// The result of a drill as a whole.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
     /// Every planned fault has passed.
@@ -109,7 +114,7 @@ impl Verdict {
 }
 
 /// Everything that a drill has measured.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, schemars::JsonSchema)]
 pub struct DrillReport {
     /// The cluster's name.
     pub cluster: String,
@@ -117,6 +122,7 @@ pub struct DrillReport {
     pub started: Timestamp,
     /// How long it ran.
     #[serde(rename = "duration_seconds", serialize_with = "seconds")]
+    #[schemars(with = "f64")]
     pub duration: Duration,
     /// Whether replication was synchronous.
     pub synchronous: bool,
@@ -134,6 +140,7 @@ pub struct DrillReport {
     pub rows_acknowledged: usize,
     /// The length of the intervals in `rows_per_interval`.
     #[serde(rename = "interval_seconds", serialize_with = "seconds")]
+    #[schemars(with = "f64")]
     pub interval: Duration,
     /// The acknowledged rows over time.
     pub rows_per_interval: Vec<u32>,

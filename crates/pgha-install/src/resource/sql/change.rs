@@ -25,7 +25,7 @@ impl Difference {
 }
 
 /// One line of the plan, and its operation.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct SqlChange {
     /// Whether it creates, updates or removes something.
     pub kind: ChangeKind,

@@ -8,7 +8,7 @@ use crate::inventory::Synchronous;
 use crate::inventory::model::Cluster;
 
 /// A cluster setting that has to change.
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, schemars::JsonSchema)]
 pub struct SettingChange {
     /// Its name in `pghactl config`.
     pub name: String,

@@ -38,7 +38,7 @@ impl Scope {
 }
 
 /// A change inside PostgreSQL for the pooler.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum LookupChange {
     /// Creates this login role.

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use serde::de::DeserializeOwned;
-use toml::{Spanned, Table, Value};
+use toml::{Table, Value};
 
 use super::names::{self, located, require_declared, require_unique};
 use crate::inventory::problem::Problems;
 use crate::inventory::schema::Inventory;
+use crate::inventory::spanned::Spanned;
 use crate::inventory::sql_objects::{Access, Extension, Schema};
 use crate::inventory::sql_schema::DatabaseSection;
 

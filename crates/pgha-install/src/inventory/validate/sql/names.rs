@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use pgha_core::config::{REPLICATION_USER, REWIND_USER, SUPERUSER};
-use toml::Spanned;
 
 use crate::inventory::problem::Problems;
 use crate::inventory::schema::Inventory;
+use crate::inventory::spanned::Spanned;
 
 /// PostgreSQL silently truncates a longer name (`NAMEDATALEN`).
 const MAX_BYTES: usize = 63;

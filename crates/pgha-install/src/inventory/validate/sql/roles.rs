@@ -7,12 +7,13 @@ use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use pgha_core::config::Pooler;
 use pgha_core::postgres::version::PgVersion;
-use toml::{Spanned, Value};
+use toml::Value;
 
 use super::names::{check_role, located, require_declared, require_unique};
 use super::settings::{connection_limit, settings};
 use crate::inventory::problem::Problems;
 use crate::inventory::schema::Inventory;
+use crate::inventory::spanned::Spanned;
 use crate::inventory::sql_objects::{Attribute, DatabaseRole, Expiry};
 use crate::inventory::sql_schema::RoleSection;
 

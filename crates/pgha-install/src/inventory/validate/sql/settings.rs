@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use pgha_core::postgres::parameters::{Catalog, Refusal};
 use pgha_core::postgres::version::PgVersion;
-use toml::{Spanned, Value};
+use toml::Value;
 
 use super::names::require_declared;
 use crate::inventory::problem::Problems;
 use crate::inventory::schema::Inventory;
 use crate::inventory::setting::{Setting, Settings};
+use crate::inventory::spanned::Spanned;
 
 pub(super) fn connection_limit(given: Option<&Spanned<i32>>, problems: &mut Problems) -> Option<i32> {
     let given = given?;
