@@ -93,6 +93,17 @@ fn the_schedules_reach_systemd_and_the_agent() {
 }
 
 #[test]
+fn backups_expire_by_age_unless_the_inventory_counts_them() {
+    let config = |keys| text(&plan(&blueprint(keys, CREDENTIALS), ARCHIVE_HOST, None), CONFIG);
+    for number in [1, 2] {
+        let week = format!("repo{number}-retention-full=7\nrepo{number}-retention-full-type=time\n");
+        assert!(config(S3).contains(&week), "{}", config(S3));
+    }
+    let counted = config("keep_full = 2\n");
+    assert!(counted.contains("repo1-retention-full=2\n") && !counted.contains("retention-full-type"), "{counted}");
+}
+
+#[test]
 fn an_interrupted_run_leaves_pgbackrest_a_matching_certificate_and_key() {
     let blueprint = blueprint("", "");
     for (host, config) in [(MEMBER, CONFIG), (MEMBER, "backup-requests.conf"), (ARCHIVE_HOST, CONFIG)] {

@@ -134,7 +134,7 @@ findings! {
     /// Archive.
     ArchiveConflict { files: String, directory: String } = "archive_conflict", "the archive already contained {files} with different content, so recovery across that WAL is unsafe; this member's version is saved in {directory}, and archiving continues", "make sure that no other server writes to the archive, run `pghactl switchover` to start a new timeline, take a full backup, and then remove that directory (docs/guides/troubleshooting.md, \"WAL archiving fails\")";
     /// Archive.
-    ArchivingFails { why: String, last: String } = "archiving_fails", "WAL archiving fails, and pg_wal grows until the disk is full: {why}; last success: {last}", "check the archive host, its disk and the network; from pgBackRest 2.59 on, a healthy second repository gets no further WAL either, until the failing one is repaired or removed from the inventory; do not delete files in pg_wal (docs/guides/troubleshooting.md, \"WAL archiving fails\")";
+    ArchivingFails { why: String, last: String } = "archiving_fails", "WAL archiving fails, and pg_wal grows until the disk is full: {why}; last success: {last}", "check the archive hosts, their disks and the network; a repository that is unreachable is skipped if another works, but one that is full is not; do not delete files in pg_wal (docs/guides/troubleshooting.md, \"WAL archiving fails\")";
     /// Archive.
     ArchiveSuspended = "archive_suspended", "WAL archiving is suspended because the archive belongs to another major version, so pg_wal grows", "unless `pgha-install upgrade --major` is still running, run it again; add --back after a revert";
     /// Major upgrade.
@@ -148,7 +148,7 @@ findings! {
     /// Archive.
     RestoreTestOverdue { last: String } = "restore_test_overdue", "a restore test is overdue; last test: {last}", "check `systemctl list-timers pgha-restore-test.timer` and `journalctl --unit='pgha-restore-test*'` on the members, and run a test with `pgha-install restore INVENTORY --test`";
     /// Archive.
-    BackupDamaged { label: String } = "backup_damaged", "backup {label} has page checksum errors, caused by the primary's disk or memory", "`pgbackrest info --set` on the archive host lists the files; a standby (check it with `pg_amcheck`) or the previous backup, which expires after two newer full ones, may have intact copies";
+    BackupDamaged { label: String } = "backup_damaged", "backup {label} has page checksum errors, caused by the primary's disk or memory", "`pgbackrest info --set` on the archive host lists the files; a standby (check it with `pg_amcheck`) or an earlier backup, until it expires, may have intact copies";
     /// Archive.
     ExpireFailed { repository: u32 } = "expire_failed", "old backups and WAL in repo{repository} were not expired, so it grows until it is full", "see `journalctl --unit='pgha-backup*' --unit=pgha-archive-check` on the archive host, and correct the permissions of the files or the bucket; the next backup expires them (`pghactl backup`)";
     /// Recovery readiness.
@@ -160,7 +160,7 @@ findings! {
     /// Recovery readiness.
     RoleBroken { role: String, why: String } = "role_broken", "the role {role} is unusable for pgha, and the agent cannot repair it: {why}", "fix the reported cause as a superuser; if no superuser can log in, see docs/guides/troubleshooting.md, \"The superuser is locked out\"";
     /// Recovery readiness.
-    RepositoryUnusable { why: String } = "repository_unusable", "this member cannot use the WAL archive, so archiving would fail if it were the primary: {why}", "check the archive host and the network; with pgBackRest install the same version on all hosts, and run pgha-install, which restores its configuration, certificates and stanza";
+    RepositoryUnusable { why: String } = "repository_unusable", "this member cannot use a repository; without another one, archiving would fail if it were the primary: {why}", "check the archive host and the network; with pgBackRest install the same version on all hosts, and run pgha-install, which restores its configuration, certificates and stanza";
     /// Recovery readiness.
     BackupUnrestorable { label: String, missing: String } = "backup_unrestorable", "the newest backup, {label}, cannot be restored up to the present: the repository lacks {missing}", "the archive host starts a new backup within five minutes (`journalctl --unit=pgha-archive-check` there); find out what deleted files from the repository";
     /// Disk.

@@ -12,7 +12,7 @@ use crate::inventory::schedule::{TimeOfDay, Weekday};
 use crate::inventory::schema::ArchiveSection;
 use crate::inventory::spanned::Spanned;
 
-const DEFAULT_REPOSITORY: Repository = Repository { retention: Retention::Count(2), keep_diff: None, encrypt: false };
+const DEFAULT_REPOSITORY: Repository = Repository { retention: Retention::Days(7), keep_diff: None, encrypt: false };
 const DEFAULT_PROCESSES: u8 = 4;
 const MAX_PROCESSES: u8 = 32;
 /// The limit of pgBackRest's retention options.
