@@ -180,8 +180,6 @@ pub struct Haproxy {
     pub stats_networks: Vec<IpNet>,
     /// Whether the statistics page is served over HTTPS.
     pub stats_tls: bool,
-    /// Whether the inventory sets `postgres.clients`; otherwise the balancer accepts every network.
-    pub restricts_clients: bool,
     /// Timeout for idle sessions, in seconds.
     pub idle_timeout: Option<u32>,
     /// The replication lag in seconds above which a standby gets no new sessions.

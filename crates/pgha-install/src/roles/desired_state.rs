@@ -57,6 +57,8 @@ impl Blueprint {
                 probes.read(path);
             }
         }
+        let ports = registry::ports(&self.cluster, host).into_iter().filter(|port| !port.allowed_networks.is_empty());
+        probes.client_ports = ports.map(|port| port.number).collect();
         let peers = self.cluster.hosts.iter().filter(|peer| peer.name != host.name);
         let addresses = peers.map(|peer| &peer.cluster_address);
         probes.peer_names = addresses.clone().filter(|it| it.ip().is_none()).map(ToString::to_string).collect();

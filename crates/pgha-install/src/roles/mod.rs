@@ -9,6 +9,7 @@ pub(crate) mod base;
 pub mod binaries;
 mod blueprint;
 pub(crate) mod client_timeouts;
+mod clients;
 pub mod cluster_settings;
 pub(crate) mod connection_strings;
 pub mod descriptor;

@@ -36,8 +36,11 @@ fn ipv6_networks_and_interfaces_alone_change_no_file() {
 
 #[test]
 fn each_family_has_its_own_verdict_in_haproxy() {
-    assert_eq!(map(""), "0.0.0.0/0 allow, ::/0 allow");
-    assert_eq!(map("hba = ['host all all ::/0 reject']"), "0.0.0.0/0 allow, ::/0 deny, ::1/128 allow");
+    assert_eq!(map(""), map("clients = ['samenet']"));
+    assert_eq!(
+        map("clients = ['0.0.0.0/0', '::/0']\nhba = ['host all all ::/0 reject']"),
+        "0.0.0.0/0 allow, ::/0 deny, ::1/128 allow"
+    );
     assert_eq!(
         map("clients = ['10.0.0.0/8', '2001:DB8::5/32']"),
         "0.0.0.0/0 deny, 10.0.0.0/8 allow, 127.0.0.0/8 allow, ::/0 deny, ::1/128 allow, 2001:db8::/32 allow"

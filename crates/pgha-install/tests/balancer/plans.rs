@@ -108,9 +108,10 @@ impl Planned {
 }
 
 #[test]
-fn the_balancer_restricts_clients_only_as_the_inventory_asks() {
+fn the_balancer_accepts_only_the_clients_of_the_inventory() {
     for (postgres, expected) in [
-        ("", "0.0.0.0/0 allow"),
+        ("", "10.77.0.0/24 allow, 127.0.0.0/8 allow"),
+        (r#"clients = ["0.0.0.0/0"]"#, "0.0.0.0/0 allow"),
         (r#"clients = ["samenet", "::/0"]"#, "10.77.0.0/24 allow, 127.0.0.0/8 allow"),
         ("clients = [\"10.0.0.0/8\"]\nsuperuser = [\"192.0.2.0/24\"]", "10.0.0.0/8 allow, 127.0.0.0/8 allow"),
         (
@@ -118,11 +119,17 @@ fn the_balancer_restricts_clients_only_as_the_inventory_asks() {
             "10.0.0.0/8 allow, 10.77.0.14/32 allow, 127.0.0.0/8 allow, 192.0.2.0/24 allow",
         ),
         (
-            "clients = [\"10.0.0.0/8\"]\nhba = [\"host app reporting 192.0.2.0/24 md5\"]",
+            "clients = [\"10.0.0.0/8\"]\nhba = [\"host all all 192.0.2.0/24 md5\", \"host app reporting 198.51.100.0/24 md5\"]",
             "10.0.0.0/8 allow, 127.0.0.0/8 allow, 192.0.2.0/24 allow",
         ),
-        (r#"hba = ["host all all 192.0.2.0 255.255.255.0 reject"]"#, "0.0.0.0/0 allow, 192.0.2.0/24 deny"),
-        (r#"hba = ["host app app 192.0.2.7/32 md5", "host all all 192.0.2.0/24 reject"]"#, "0.0.0.0/0 allow"),
+        (
+            r#"hba = ["host all all 192.0.2.0 255.255.255.0 reject"]"#,
+            "10.77.0.0/24 allow, 127.0.0.0/8 allow, 192.0.2.0/24 deny",
+        ),
+        (
+            r#"hba = ["host app app 192.0.2.7/32 md5", "host all all 192.0.2.0/24 reject"]"#,
+            "10.77.0.0/24 allow, 127.0.0.0/8 allow",
+        ),
     ] {
         let files = Planned::with(&format!("[postgres]\n{postgres}")).files("lb1");
         assert_eq!(files[MAP].lines().skip(1).collect::<Vec<_>>().join(", "), expected, "{postgres}");
@@ -142,13 +149,59 @@ fn the_plan_says_whom_the_balancer_will_refuse() {
         dangers.map(|(Danger::Disturbance(text) | Danger::Loss(text))| text).collect()
     };
     let clients = r#"clients = ["10.0.0.0/8"]"#;
-    assert_eq!(dangers("", None), [""; 0]);
+    assert_eq!(dangers(r#"clients = ["0.0.0.0/0"]"#, None), [""; 0]);
     assert_eq!(
         dangers(clients, None),
         ["HAProxy will refuse clients outside 10.0.0.0/8, 127.0.0.0/8 (postgres.clients)"]
     );
     assert_eq!(dangers(clients, Some("10.1.0.0/16 allow\n")), [""; 0]);
     assert_eq!(dangers(clients, Some("192.0.2.0/24 allow\n")), ["HAProxy will refuse clients from 192.0.2.0/24"]);
+}
+
+#[test]
+fn the_plan_names_the_connected_clients_that_each_port_would_lock_out() {
+    let sections = "cluster.firewall = true\n[pooler]\n";
+    let open = Planned::with(&format!("{sections}[postgres]\nclients = ['0.0.0.0/0']"));
+    let mut planned = Planned::with(sections);
+    for (host, ports, expected) in [
+        ("db1", &[5432][..], &["PostgreSQL", "the firewall for port 5432"][..]),
+        ("lb1", &[5433, 6432], &["HAProxy", "PgBouncer", "the firewall for port 5433", "the firewall for port 6432"]),
+    ] {
+        let facts = planned.facts.get_mut(host).unwrap();
+        let installed = |(path, text)| (path, FileFact { text: Some(text), ..FileFact::default() });
+        facts.files.extend(open.files(host).into_iter().map(installed));
+        for address in ["10.77.0.99", "127.0.0.1", "192.0.2.7"] {
+            facts.clients.extend(ports.iter().map(|port| ((*port, address.parse().unwrap()), 1)));
+        }
+        let dangers = planned.plan(host).items.into_iter().filter_map(|item| item.change.danger);
+        let dangers: Vec<String> = dangers.map(|(Danger::Disturbance(text) | Danger::Loss(text))| text).collect();
+        for service in expected {
+            let names_it = |text: &String| text.contains(service) && text.ends_with("lists them: 192.0.2.7");
+            assert!(dangers.iter().any(names_it), "{service}: {dangers:?}");
+        }
+    }
+}
+
+#[test]
+fn the_firewall_resolves_samenet_and_admits_the_operators_rules() {
+    let planned =
+        Planned::with("cluster.firewall = true\n[pooler]\n[postgres]\nhba = ['host app bob 192.0.2.0/24 md5']");
+    for (host, port) in [("db1", 5432), ("lb1", 5432), ("lb1", 5433), ("lb1", 6432), ("lb1", 6433)] {
+        let rules = &planned.files(host)["/etc/pgha/firewall.nft"];
+        for rule in ["ip saddr 10.77.0.0/24 accept", "ip saddr 192.0.2.0/24 accept", "drop"] {
+            assert!(rules.contains(&format!("tcp dport {port} {rule}\n")), "{rules}");
+        }
+    }
+}
+
+#[test]
+fn the_subnet_of_an_unreachable_member_stays() {
+    let mut planned = Planned::new(&HOSTS.replace("10.77.0.13", "10.78.0.13"), tempfile::tempdir().unwrap().path());
+    planned.facts.remove("db3");
+    let text = Some("0.0.0.0/0 allow\n10.78.0.0/24 allow\n10.79.0.0/24 allow\n".to_owned());
+    planned.facts.get_mut("lb1").unwrap().files.insert(MAP.to_owned(), FileFact { text, ..FileFact::default() });
+    let map = planned.files("lb1")[MAP].lines().skip(1).collect::<Vec<_>>().join(", ");
+    assert_eq!(map, "10.77.0.0/24 allow, 10.78.0.0/24 allow, 127.0.0.0/8 allow");
 }
 
 #[test]

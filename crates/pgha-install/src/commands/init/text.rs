@@ -89,7 +89,7 @@ postgres = {postgres}
 {pooler}
 
 [postgres]
-# Networks that may connect, directly or through HAProxy. Without this key, HAProxy accepts every network.
+# Networks that may connect, on any port. The default is "samenet": the subnets of the members and balancers.
 {clients}
 
 # Install PostgreSQL from apt.postgresql.org.

@@ -88,6 +88,8 @@ pub struct Facts {
     pub virtual_ip: VirtualIpFacts,
     /// TCP listeners.
     pub listeners: Vec<ListenerFact>,
+    /// The number of established connections to each probed port, from each address.
+    pub clients: BTreeMap<(u16, IpAddr), u32>,
     /// Status codes of the agent's REST API.
     pub agent: BTreeMap<String, u16>,
     /// What the agent reports.

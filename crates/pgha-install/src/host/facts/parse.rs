@@ -1,6 +1,6 @@
 //! Parses the output of the facts script.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -121,6 +121,11 @@ impl Facts {
                         });
                     }
                 }
+                ["client", port, peer] => {
+                    if let (Ok(port), Ok(peer)) = (port.parse::<u16>(), peer.parse::<SocketAddr>()) {
+                        *facts.clients.entry((port, peer.ip().to_canonical())).or_default() += 1;
+                    }
+                }
                 ["cluster", unit] => _ = facts.clusters.insert((*unit).to_owned()),
                 ["followers", count] => facts.zookeeper_followers = count.parse().ok(),
                 ["ensemble", line] => {
@@ -231,6 +236,15 @@ mod tests {
         let addresses: Vec<String> = facts.devices.iter().map(|device| device.address.to_string()).collect();
         assert_eq!(addresses, ["10.0.0.1/24", "10.8.0.1/32"]);
         assert!(facts.virtual_ip.is_held);
+    }
+
+    #[test]
+    fn connections_are_counted_by_port_and_address() {
+        let text = "client\t5432\t192.0.2.7:1\nclient\t5432\t[::ffff:192.0.2.7]:2\nclient\t6432\t[fd00::7]:3\ndone\n";
+        let facts = Facts::parse(text, UNIX_EPOCH..=UNIX_EPOCH).unwrap();
+        let counts: Vec<String> =
+            facts.clients.iter().map(|((port, address), count)| format!("{port} {address} {count}")).collect();
+        assert_eq!(counts, ["5432 192.0.2.7 2", "6432 fd00::7 1"]);
     }
 
     #[test]

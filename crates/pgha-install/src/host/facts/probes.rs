@@ -31,6 +31,8 @@ pub struct Probes {
     pub certificates: BTreeSet<String>,
     /// Likewise, but if one of these has expired, the other hosts reject this one.
     pub peer_certificates: BTreeSet<String>,
+    /// The ports whose connected clients matter.
+    pub client_ports: BTreeSet<u16>,
     /// PostgreSQL's port, on hosts with a member.
     pub port: Option<u16>,
     /// The directory of PostgreSQL's programs, on hosts with a member.
@@ -73,6 +75,7 @@ impl Probes {
         list("certificates", &self.certificates);
         list("peer_certificates", &self.peer_certificates);
         list("peer_names", &self.peer_names);
+        list("client_ports", &self.client_ports.iter().map(ToString::to_string).collect());
         let _infallible = writeln!(script, "port={}", self.port.map(|port| port.to_string()).unwrap_or_default());
         let _infallible = writeln!(script, "bin={}", quote(self.bin_dir.as_deref().unwrap_or_default()));
         let _infallible = writeln!(script, "data={}", quote(self.data_dir.as_deref().unwrap_or_default()));

@@ -1,6 +1,6 @@
 # Prints what is true of this host, one fact per line, fields parted by tabs. Changes nothing. The installer puts
 # `files`, `shown`, `units`, `packages`, `users`, `parameters`, `port`, `bin`, `data`, `lookup`, `conffiles`, `disks`, `certificates` and
-# `peer_certificates` in front, and `virtual_ip`, `ipv6_peer` and `peer_names`.
+# `peer_certificates` in front, and `virtual_ip`, `ipv6_peer`, `peer_names` and `client_ports`.
 # shellcheck shell=sh disable=SC1091,SC2086,SC2154 # those variables are lists of words
 export LC_ALL=C TZ=UTC PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 tab=$(printf '\t')
@@ -138,6 +138,9 @@ ss -Hltnp 2>/dev/null | while read -r _ _ _ local _ process; do
     fi
     name=${process#*\"}
     say listen "$local" "${name%%\"*}" "$unit"
+done
+for number in $client_ports; do
+    ss -Htn state established "sport = :$number" 2>/dev/null | while read -r _ _ _ peer; do say client "$number" "$peer"; done
 done
 
 # It listens only where it runs: others refuse at once. A last line has no end of its own.

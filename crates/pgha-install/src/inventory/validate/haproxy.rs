@@ -11,12 +11,7 @@ const MAX_READ_LAG: u32 = 20;
 
 const PRIVATE_NETWORKS: [&str; 4] = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7"];
 
-pub(super) fn haproxy(
-    section: &HaproxySection,
-    restricts_clients: bool,
-    families: Families,
-    problems: &mut Problems,
-) -> Haproxy {
+pub(super) fn haproxy(section: &HaproxySection, families: Families, problems: &mut Problems) -> Haproxy {
     // The installer verifies the page from the HAProxy host itself.
     let mut networks: Vec<_> = families.served().map(Family::loopback).collect();
     if let Some(list) = &section.stats_networks {
@@ -40,7 +35,6 @@ pub(super) fn haproxy(
         stats_port: values::port(section.stats_port.as_ref(), 7000, "haproxy.stats_port", problems),
         stats_networks: networks,
         stats_tls: section.stats_tls.unwrap_or(true),
-        restricts_clients,
         idle_timeout: section.idle_timeout.and_then(|limit| limit.0),
         max_read_lag: section.max_read_lag.map_or(Some(MAX_READ_LAG), |limit| limit.0),
         read_balance: section.read_balance,

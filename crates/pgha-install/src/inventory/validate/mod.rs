@@ -49,7 +49,7 @@ pub(super) fn validate(inventory: &Inventory, text: &str, ssh_config: Lookup<'_>
     let mut remarks = topology::remarks(inventory);
     delay::apply(inventory, text, &mut hosts, &mut problems);
     let families = addresses::families(inventory, &mut remarks, &mut problems);
-    let haproxy = haproxy::haproxy(&inventory.haproxy, inventory.postgres.clients.is_some(), families, &mut problems);
+    let haproxy = haproxy::haproxy(&inventory.haproxy, families, &mut problems);
     let pooler = pooler::pooler(inventory, &mut problems);
     topology::ensemble(inventory, &mut problems);
     topology::members(inventory, &mut problems);

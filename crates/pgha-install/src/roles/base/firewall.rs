@@ -3,11 +3,14 @@
 use std::collections::BTreeSet;
 
 use crate::host::lost_hosts::LostHosts;
-use crate::inventory::model::{Cluster, REST_PORT};
-use crate::inventory::network::{AllowedNetwork, Family};
+use crate::inventory::model::REST_PORT;
+use crate::inventory::network::{AllowedNetwork, Family, Network};
 use crate::resource::{File, Unit};
+use crate::roles::addresses::Addresses;
 use crate::roles::blueprint::HostContext;
+use crate::roles::clients::{locked_out, samenet};
 use crate::roles::descriptor::Port;
+use crate::roles::postgres::hba::Rule;
 use crate::roles::registry;
 use crate::roles::steps::{Phase, StepBuilder};
 
@@ -32,8 +35,9 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) {
     let roles = registry::on(context.cluster, context.host);
     let other_rules: Vec<String> =
         roles.iter().flat_map(|role| role.security().firewall_rules(context.cluster)).collect();
-    let rules = rules(context.cluster, &ports, &other_rules);
-    steps.file(File::public(RULES, rules).checked_by("nft --check --file \"$new\""));
+    let ports: Vec<_> = ports.iter().map(|port| (port.number, sources(context, port))).collect();
+    let file = File::public(RULES, rules(&ports, &other_rules)).disturbs(lockout(context, &ports));
+    steps.file(file.checked_by("nft --check --file \"$new\""));
     steps.file(File::public(
         format!("/etc/systemd/system/{UNIT}"),
         include_str!("../../../../../units/systemd/system/pgha-firewall.service"),
@@ -44,26 +48,50 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) {
 }
 
 /// The addresses and networks that may connect to a port.
-fn sources(cluster: &Cluster, port: &Port) -> Vec<AllowedNetwork> {
+fn sources(context: &HostContext<'_>, port: &Port) -> Vec<AllowedNetwork> {
+    let cluster = context.cluster;
     let hosts = port.allowed_roles.iter().flat_map(|role| cluster.with(*role));
     let peers = port.required_by.iter().filter(|_| port.spans_sites).flat_map(|role| cluster.at_both_sites(*role));
     let addresses = hosts.chain(peers).filter_map(|host| host.cluster_address.ip());
-    addresses.map(AllowedNetwork::from).chain(port.allowed_networks.iter().copied()).collect()
+    let mut sources: Vec<_> =
+        addresses.map(AllowedNetwork::from).chain(port.allowed_networks.iter().copied()).collect();
+    if sources.contains(&AllowedNetwork::SameNet) {
+        // Without a list of networks, the operator's rules are what names the other clients.
+        let addresses = Addresses { cluster, all: context.all };
+        let admitting = cluster.hba.iter().filter_map(|line| Rule::parse(line)).filter(|rule| !rule.rejects());
+        let admitted = admitting.flat_map(|rule| addresses.matched_by(&rule.address));
+        sources.extend(samenet(addresses, context.host).into_iter().chain(admitted).filter_map(|it| match it {
+            Network::Cidr(network) => Some(AllowedNetwork::Cidr(network)),
+            Network::All => None,
+        }));
+    }
+    sources
+}
+
+/// Names the connected clients that the rules would drop. The cluster's own hosts connect to themselves, or are leaving.
+fn lockout(context: &HostContext<'_>, ports: &[(u16, Vec<AllowedNetwork>)]) -> Option<String> {
+    let addresses = Addresses { cluster: context.cluster, all: context.all };
+    let own = context.blueprint.leaving.hosts.iter().chain([context.host]).flat_map(|host| addresses.of(host));
+    let own: BTreeSet<Network> = own.collect();
+    let dropped = ports.iter().filter_map(|(port, sources)| {
+        let admits = |address: Network| sources.iter().filter_map(|it| it.network()).any(|it| it.contains(address));
+        let is_dropped = |it: Network| !it.is_loopback() && !own.contains(&it) && !admits(it);
+        let is_for_clients = context.cluster.clients.iter().all(|network| sources.contains(network));
+        let text = locked_out(context.facts, &[*port], is_dropped).filter(|_| is_for_clients)?;
+        Some(format!("the firewall for port {port} {text}"))
+    });
+    let dropped: Vec<String> = dropped.collect();
+    (!dropped.is_empty()).then(|| dropped.join("; "))
 }
 
 /// A script that replaces the whole table atomically.
-fn rules(cluster: &Cluster, ports: &[Port], other_rules: &[String]) -> String {
+fn rules(ports: &[(u16, Vec<AllowedNetwork>)], other_rules: &[String]) -> String {
     let mut text = "# Managed by pgha-install: changes made here are undone by its next run.\n\
                     table inet pgha\ndelete table inet pgha\ntable inet pgha {\n    chain input {\n        \
                     type filter hook input priority filter; policy accept;\n        \
                     ct state established,related accept\n        iifname \"lo\" accept\n"
         .to_owned();
-    for port in ports {
-        let (sources, port) = (sources(cluster, port), port.number);
-        // Only PostgreSQL can resolve `samenet`, so the port is left to `pg_hba.conf`.
-        if sources.contains(&AllowedNetwork::SameNet) {
-            continue;
-        }
+    for (port, sources) in ports {
         for (keyword, family) in [("ip", Family::Ipv4), ("ip6", Family::Ipv6)] {
             let of_family = sources.iter().filter(|it| it.network().is_some_and(|it| family.everywhere().contains(it)));
             for from in of_family.map(ToString::to_string).collect::<BTreeSet<_>>() {

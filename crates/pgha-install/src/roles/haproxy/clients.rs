@@ -2,16 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::names::CLIENTS_MAP;
 use crate::inventory::Role;
-use crate::inventory::network::{AllowedNetwork, Family, Network};
+use crate::inventory::network::{Family, Network};
 use crate::resource::{File, MARK};
 use crate::roles::addresses::Addresses;
 use crate::roles::blueprint::HostContext;
+use crate::roles::clients::{locked_out, networks};
 use crate::roles::postgres::hba;
-
-/// Networks with `allow` or `deny`; the longest prefix wins. It exists even if it allows everyone, because removing a file that
-/// HAProxy reads would restart it.
-pub(super) const PATH: &str = "/etc/haproxy/pgha-clients.map";
 
 type Map = BTreeMap<Network, bool>;
 
@@ -21,23 +19,20 @@ pub(super) fn file(context: &HostContext<'_>, installed: bool) -> File {
     let line =
         |(network, allowed): (&Network, &bool)| format!("{network} {}\n", if *allowed { "allow" } else { "deny" });
     let lines: String = map.iter().map(line).collect();
-    let file = File::public(PATH, format!("# {MARK}: changes made here are undone by its next run.\n{lines}"));
-    let before = context.facts.files.get(PATH).and_then(|file| file.text.as_deref());
+    let file = File::public(CLIENTS_MAP, format!("# {MARK}: changes made here are undone by its next run.\n{lines}"));
+    let before = context.facts.files.get(CLIENTS_MAP).and_then(|file| file.text.as_deref());
     let before = before.map_or_else(|| Map::from([(Family::Ipv4.everywhere(), true)]), parse);
-    file.disturbs(newly_rejected(&before, &map).filter(|_| installed))
+    let ports = [context.cluster.haproxy.port, context.cluster.haproxy.read_port];
+    let connected = locked_out(context.facts, &ports, |it| allows(&before, it) && !allows(&map, it));
+    let connected = connected.map(|text| format!("; it {text}")).unwrap_or_default();
+    file.disturbs(newly_rejected(&before, &map).filter(|_| installed).map(|text| format!("{text}{connected}")))
 }
 
 fn wanted(context: &HostContext<'_>) -> Map {
     let cluster = context.cluster;
     let addresses = Addresses { cluster, all: context.all };
-    let mut clients: BTreeSet<Network> = cluster.families.everywhere().collect();
-    if cluster.haproxy.restricts_clients {
-        clients = addresses.networks(&cluster.clients);
-        clients.extend(hba::admitted(cluster));
-        if cluster.clients.contains(&AllowedNetwork::SameNet) {
-            clients.extend(addresses.subnets(context.host));
-        }
-    }
+    let mut clients = networks(addresses, context.host);
+    clients.extend(hba::admitted(cluster));
     let blocked = hba::blocked(cluster, context.all);
     clients.retain(|network| !blocked.iter().any(|blocked| blocked.contains(*network)));
     let superuser = addresses.networks(&cluster.superuser);

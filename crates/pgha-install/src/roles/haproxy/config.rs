@@ -7,8 +7,7 @@ use pgha_core::lease::timing::Profile;
 use pgha_core::wire::rest::source_server_name;
 use serde::Serialize;
 
-use super::clients;
-use super::names::{CA_FILE, CERTIFICATE_FILE, SCRIPT};
+use super::names::{CA_FILE, CERTIFICATE_FILE, CLIENTS_MAP, SCRIPT};
 use super::pooled::Pooled;
 use super::reach::Reach;
 use crate::host::facts::Facts;
@@ -169,7 +168,7 @@ pub(super) fn render(context: &HostContext<'_>, encrypted: bool) -> Result<Strin
         stats_networks,
         ipv6_stats_networks,
         stats_password: escaped(context.blueprint.secrets.get("haproxy_stats_password")),
-        clients: clients::PATH,
+        clients: CLIENTS_MAP,
         log_format: LOG_FORMAT,
         cancel_request: CANCEL_REQUEST,
         idle_timeout: ports.idle_timeout.map(seconds),

@@ -5,6 +5,8 @@ use crate::credentials::pki::{AddressNames, Authority, CertificateKind, CommonNa
 pub(crate) const PACKAGE: &str = "haproxy";
 pub(crate) const UNIT: &str = "haproxy.service";
 pub(super) const CONFIG: &str = "/etc/haproxy/haproxy.cfg";
+/// Networks with `allow` or `deny`; the longest prefix wins.
+pub(crate) const CLIENTS_MAP: &str = "/etc/haproxy/pgha-clients.map";
 /// Closes sessions to a former primary or a lost host, and delivers cancel requests.
 pub(super) const SCRIPT: &str = "/etc/haproxy/pgha.lua";
 /// The CA of the agents' certificates.

@@ -1,6 +1,6 @@
 //! The files and units of a balancer.
 
-use super::names::{CA_FILE, CERTIFICATE, CERTIFICATE_FILE, CONFIG, PACKAGE, SCRIPT, UNIT};
+use super::names::{CA_FILE, CERTIFICATE, CERTIFICATE_FILE, CLIENTS_MAP, CONFIG, PACKAGE, SCRIPT, UNIT};
 use super::{clients, config};
 use crate::credentials::pki::Pair;
 use crate::inventory::Role;
@@ -53,7 +53,7 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     );
     let unit = Unit::new(UNIT)
         .restart_on([DROP_IN])
-        .reload_on([CONFIG, SCRIPT, PRIORITY, LOGGING, clients::PATH, CERTIFICATE_FILE, CA_FILE])
+        .reload_on([CONFIG, SCRIPT, PRIORITY, LOGGING, CLIENTS_MAP, CERTIFICATE_FILE, CA_FILE])
         .restart_impact("a restart of haproxy.service closes every connection that runs through it");
     steps.add(Phase::Services, unit);
     if context.cluster.with(Role::Postgres).any(|host| host.cluster_address.ip().is_none()) {

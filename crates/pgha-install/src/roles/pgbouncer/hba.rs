@@ -8,13 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use pgha_core::config::Pooler;
 use pgha_core::postgres::hba::Token;
 
-use super::names::AUTH_DATABASE;
+use super::names::{AUTH_DATABASE, HBA_FILE};
 use crate::host::facts::Facts;
 use crate::inventory::model::{Cluster, Database, Host};
-use crate::inventory::network::{AllowedNetwork, Network};
+use crate::inventory::network::Network;
 use crate::inventory::{Role, Tls};
 use crate::resource::MARK;
 use crate::roles::addresses::Addresses;
+use crate::roles::clients::{locked_out, networks};
 use crate::roles::postgres::hba::{Lines, Rule, may_cover_balancer};
 use crate::roles::postgres::tls::postgres_tls;
 
@@ -53,16 +54,9 @@ pub(super) fn text(addresses: Addresses<'_>, host: &Host, login_role: &str) -> S
         });
         lines.flatten().collect()
     };
-    // Like HAProxy, the pooler accepts every network unless the inventory names some.
-    let mut clients: BTreeSet<Network> = cluster.families.everywhere().collect();
-    if cluster.haproxy.restricts_clients || parsed(&rules.last).any(|rule| rule.rejects()) {
-        clients = addresses.networks(&cluster.clients);
-        if cluster.clients.contains(&AllowedNetwork::SameNet) {
-            clients.extend(addresses.subnets(host));
-        }
-        // The installer verifies the pooler from the primary.
-        clients.extend(members.iter().copied().chain(addresses.of(host)).chain(cluster.families.loopback()));
-    }
+    let mut clients = networks(addresses, host);
+    // The installer verifies the pooler from the primary.
+    clients.extend(members.iter().copied().chain(addresses.of(host)).chain(cluster.families.loopback()));
     let mut lines = vec![
         format!("# {MARK}: changes made here are undone by its next run."),
         "# The agents drain the pooler through its console.".to_owned(),
@@ -79,6 +73,17 @@ pub(super) fn text(addresses: Addresses<'_>, host: &Host, login_role: &str) -> S
     lines.extend(clients.iter().map(|network| format!("host all all {network} {}", cluster.logins.method())));
     lines.extend(translated(&rules.last));
     lines.join("\n") + "\n"
+}
+
+/// Names the clients on `ports` that the installed file admits, and `text` does not.
+pub(super) fn lockout(facts: &Facts, ports: &[u16], text: &str) -> Option<String> {
+    let before = facts.files.get(HBA_FILE)?.text.as_deref()?;
+    let admits = |text: &str, address: Network| {
+        text.lines().filter_map(Rule::parse).any(|rule| rule.may_admit(address, &BTreeSet::new()))
+    };
+    let is_agent = |address: Network| before.contains(&format!(" {CONSOLE_USER} {address} "));
+    let loses_access = |it: Network| !is_agent(it) && admits(before, it) && !admits(text, it);
+    locked_out(facts, ports, loses_access).map(|text| format!("PgBouncer {text}"))
 }
 
 /// One sentence for each rule that the pooler cannot apply as it is.

@@ -27,7 +27,9 @@ pub(super) fn add(context: &HostContext<'_>, pooler: &Pooler, steps: &mut StepBu
     steps.file(File::public(CA_FILE, pki.both_sites()).without_diff());
     steps.file(own(USERS_FILE, config::users(secrets)).without_diff());
     let addresses = Addresses { cluster: context.cluster, all: context.all };
-    steps.file(own(HBA_FILE, hba::text(addresses, context.host, &login_role(secrets))));
+    let rules = hba::text(addresses, context.host, &login_role(secrets));
+    let lockout = hba::lockout(context.facts, &[pooler.port, pooler.read_port], &rules);
+    steps.file(own(HBA_FILE, rules).disturbs(lockout));
     steps.directory("/usr/local/lib/pgha", 0o755, "root", "root");
     let reload = File::public(RELOAD_SCRIPT, include_str!("../../../../../units/lib/pgbouncer-reload"));
     steps.file(reload.owned(0o755, "root", "root"));

@@ -189,7 +189,8 @@ fn the_pools_of_all_balancers_fit_into_max_connections() {
 
 #[test]
 fn clients_and_rules_are_translated_in_their_order() {
-    assert_eq!(access_lines(""), ["host all all 0.0.0.0/0 scram-sha-256"]);
+    let own = ["10.0.0.1/32", "10.0.0.8/32", "127.0.0.0/8"];
+    assert_eq!(access_lines(""), own.map(|network| format!("host all all {network} scram-sha-256")));
     let keys = "clients = ['10.1.0.0/16']\nhba = [
         'host shop,replication \"all\",bob 10.1.2.3 255.255.255.0 reject',
         'hostssl sameuser all 10.2.0.0/16 scram-sha-256 clientcert=verify-full',

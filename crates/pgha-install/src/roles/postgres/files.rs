@@ -3,7 +3,6 @@
 use pgha_core::config::{Config, Secrets};
 use serde::Serialize;
 
-use super::agent_config;
 use super::authentication::{client_ca, ldap};
 use super::installed::member_has_moved;
 use super::names::{
@@ -11,6 +10,7 @@ use super::names::{
     SECRETS, TLS, ZOOKEEPER_CA_FILE, ZOOKEEPER_CLIENT_CERTIFICATE,
 };
 use super::tls::{TlsFiles, agent_files, postgres_files};
+use super::{agent_config, hba};
 use crate::credentials::pki::{Authority, Pair};
 use crate::credentials::secrets::POOLER_CONSOLE;
 use crate::host::content::Content;
@@ -116,7 +116,8 @@ fn configuration(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(
     steps.file(File::public(SECRETS, secrets).without_diff().owned(0o640, "root", "postgres"));
     // The old address stays in the file until the other members admit the new one, so that an interrupted run resumes in order.
     let phase = if member_has_moved(context.host, context.facts) { Phase::Services } else { Phase::Prepare };
-    steps.add(phase, File::public(CONFIG, config).redacts("restore_command = ").owned(0o640, "root", "postgres"));
+    let config = File::public(CONFIG, config).redacts("restore_command = ").disturbs(hba::lockout(context));
+    steps.add(phase, config.owned(0o640, "root", "postgres"));
     steps.file(File::public("/etc/pgha/pghactl.toml", pghactl));
     Ok(())
 }

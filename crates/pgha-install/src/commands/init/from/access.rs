@@ -71,7 +71,6 @@ pub(super) fn translate(
     if !given.is_empty() {
         clients = given.iter().cloned().collect();
     } else if clients.is_empty() {
-        // Without the key, HAProxy would accept every network.
         clients.insert("samenet".to_owned());
     }
     notes.list(

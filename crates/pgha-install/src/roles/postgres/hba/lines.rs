@@ -10,7 +10,9 @@ use crate::inventory::LegacyAccess;
 use crate::inventory::model::{Cluster, Database, POOLER_ROLE};
 use crate::inventory::network::Network;
 use crate::inventory::{Role, Tls};
+use crate::roles::addresses::Addresses;
 use crate::roles::blueprint::HostContext;
+use crate::roles::clients::locked_out;
 use crate::roles::legacy;
 use crate::roles::postgres::authentication::rules::complete;
 use crate::roles::postgres::installed::installed_config;
@@ -147,6 +149,21 @@ pub(crate) fn changes(context: &HostContext<'_>) -> String {
     text
 }
 
+/// Names the connected clients that the new lines no longer admit.
+pub(crate) fn lockout(context: &HostContext<'_>) -> Option<String> {
+    let (cluster, before) = (context.cluster, installed_config(context.facts)?.postgres.hba);
+    let addresses = Addresses { cluster, all: context.all };
+    let (after, subnets) = (lines(context), addresses.subnets(context.host).collect::<BTreeSet<_>>());
+    let admits = |lines: &[String], address: Network| {
+        lines.iter().filter_map(|line| Rule::parse(line)).any(|rule| rule.may_admit(address, &subnets))
+    };
+    // The agent's own lines admit the members. The others stop connecting when they leave.
+    let own = cluster.at_both_sites(Role::Postgres).chain(&context.blueprint.leaving.hosts);
+    let own: BTreeSet<Network> = own.flat_map(|host| addresses.of(host)).collect();
+    let loses_access = |it: Network| !own.contains(&it) && admits(&before, it) && !admits(&after, it);
+    locked_out(context.facts, &[cluster.port], loses_access).map(|text| format!("PostgreSQL {text}"))
+}
+
 /// The first of the operator's rules that may keep the owner of `database` from logging in through a balancer with its password.
 pub(crate) fn obstacle(cluster: &Cluster, all: &BTreeMap<String, Facts>, database: &Database) -> Option<String> {
     let tls = postgres_tls(cluster, all) != Tls::Off;
@@ -155,8 +172,7 @@ pub(crate) fn obstacle(cluster: &Cluster, all: &BTreeMap<String, Facts>, databas
         addresses.any(|address| address.is_none_or(|address| network.contains(address)))
     };
     let obstructs = |rule: &Rule| {
-        let takes_password = ["scram-sha-256", "md5", "password", "trust"].contains(&rule.method.as_str());
-        (!takes_password || rule.asks_for_certificate())
+        !rule.accepts_password()
             && rule.may_match_login(&database.name, &database.owner, tls)
             && rule.network().is_none_or(may_be_balancer)
     };
@@ -164,12 +180,11 @@ pub(crate) fn obstacle(cluster: &Cluster, all: &BTreeMap<String, Facts>, databas
     operator.iter().filter_map(|line| Rule::parse(line)).find(obstructs).map(|rule| rule.line)
 }
 
-/// The networks that the operator's rules admit explicitly.
+/// The networks from which the operator's rules admit every role with a password. A balancer can enforce no narrower rule.
 pub(crate) fn admitted(cluster: &Cluster) -> Vec<Network> {
-    let admits = |rule: &Rule| !rule.rejects() && !rule.is_for_replication();
     rules(cluster)
         .into_iter()
-        .filter(admits)
+        .filter(Rule::admits_everyone)
         .filter_map(|rule| rule.network())
         .filter(|it| !it.is_unbounded() && cluster.families.serves(*it))
         .collect()

@@ -1,5 +1,6 @@
 //! Which connections a line of `pg_hba.conf` matches, as far as the text tells.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use pgha_core::config::SUPERUSER;
@@ -55,6 +56,16 @@ impl Rule {
         self.network().is_some_and(|network| families.is_catch_all(network))
     }
 
+    /// Whether a client at `address` may get in by this rule. `samenet` stands for `subnets`, and a host name for any address.
+    pub(crate) fn may_admit(&self, address: Network, subnets: &BTreeSet<Network>) -> bool {
+        let matches = match self.address.as_str() {
+            "samenet" => subnets.iter().any(|subnet| subnet.contains(address)),
+            "samehost" | "localhost" => address.is_loopback(),
+            _ => self.network().is_none_or(|network| network.contains(address)),
+        };
+        matches && !self.is_local() && !self.rejects()
+    }
+
     pub(crate) fn is_local(&self) -> bool {
         self.kind == "local"
     }
@@ -69,6 +80,16 @@ impl Rule {
 
     pub(crate) fn needs_no_password(&self) -> bool {
         matches!(self.method.as_str(), "trust" | "ident")
+    }
+
+    /// Whether a role's own password is enough.
+    pub(crate) fn accepts_password(&self) -> bool {
+        ["scram-sha-256", "md5", "password", "trust"].contains(&self.method.as_str()) && !self.asks_for_certificate()
+    }
+
+    /// Whether it admits every role with a password from its network.
+    pub(crate) fn admits_everyone(&self) -> bool {
+        self.accepts_password() && has_all(&self.databases) && has_all(&self.users)
     }
 
     /// Whether it rejects every client of its network that may connect at all.
