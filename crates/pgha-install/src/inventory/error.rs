@@ -14,6 +14,9 @@ use super::problem::Problem;
 pub(super) const RECLAIM: &str =
     "if it is lost, `pgha-install reclaim INVENTORY` gets it back from an installed cluster";
 
+/// Rendering an error reads the whole text.
+const MAX_SHOWN: usize = 50;
+
 /// An inventory that cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum InventoryError {
@@ -39,32 +42,44 @@ pub enum InventoryError {
 }
 
 impl InventoryError {
-    /// An error of the TOML parser.
+    /// The text is not TOML.
     pub(super) fn syntax(name: &str, text: &str, error: &toml::de::Error) -> Self {
-        let mut lines = error.message().trim().lines();
-        let title = reword(lines.next().unwrap_or("invalid TOML"));
-        let help = lines.collect::<Vec<_>>().join("; ");
-        let span = clamp(text, &error.span().unwrap_or(0..0));
-        let help = match advice(&title, &text[..span.start]) {
-            Some(advice) => advice,
-            None if help.is_empty() => "docs/reference/inventory.md lists every section and key".to_owned(),
-            None => help,
-        };
-        let problem = Problem { location: Some((span, String::new())), other: None, title, help };
-        Self::semantic(name, text, &pasted::syntax_problems(text, problem))
+        let cause = error.span().and_then(|span| pasted::syntax_cause(text, &span));
+        Self::Invalid(render(name, text, &problem(text, error), cause))
+    }
+
+    /// A key is unknown or missing, or has a value of another type.
+    pub(super) fn schema(name: &str, text: &str, error: &toml::de::Error) -> Self {
+        Self::semantic(name, text, &[problem(text, error)])
     }
 
     /// The problems that validation found.
     pub(super) fn semantic(name: &str, text: &str, problems: &[Problem]) -> Self {
-        let mut report = String::new();
-        for problem in problems {
-            if !report.is_empty() {
-                report.push('\n');
-            }
-            render(&mut report, name, text, problem);
+        let explained = |problem: &Problem| {
+            let marked = problem.location.as_ref().map_or("", |(span, _)| &text[clamp(text, span)]);
+            // An error in `[archive]` marks the section, and has the value in its title.
+            let cause = [marked, problem.title.as_str()].into_iter().find_map(pasted::unexpected_character);
+            render(name, text, problem, cause)
+        };
+        let mut report: Vec<String> = problems.iter().take(MAX_SHOWN).map(explained).collect();
+        if problems.len() > MAX_SHOWN {
+            report.push(format!("{name} has {} more errors", problems.len() - MAX_SHOWN));
         }
-        Self::Invalid(report.trim_end().to_owned())
+        Self::Invalid(report.join("\n\n"))
     }
+}
+
+fn problem(text: &str, error: &toml::de::Error) -> Problem {
+    let mut lines = error.message().trim().lines();
+    let title = reword(lines.next().unwrap_or("invalid TOML"));
+    let help = lines.collect::<Vec<_>>().join("; ");
+    let span = clamp(text, &error.span().unwrap_or(0..0));
+    let help = match advice(&title, &text[..span.start]) {
+        Some(advice) => advice,
+        None if help.is_empty() => "docs/reference/inventory.md lists every section and key".to_owned(),
+        None => help,
+    };
+    Problem { location: Some((span, String::new())), other: None, title, help }
 }
 
 /// Replaces the Rust and serde terms in a parser message with those of TOML.
@@ -103,7 +118,8 @@ fn advice(title: &str, before: &str) -> Option<String> {
         .map(|known| format!("did you mean `{known}`? docs/reference/inventory.md lists every section and key"))
 }
 
-fn render(report: &mut String, name: &str, text: &str, problem: &Problem) {
+/// `cause` is what copying has done to the text at that place.
+fn render(name: &str, text: &str, problem: &Problem, cause: Option<String>) -> String {
     let title = match &problem.location {
         Some(_) => problem.title.clone(),
         None => format!("{name}: {}", problem.title),
@@ -118,13 +134,13 @@ fn render(report: &mut String, name: &str, text: &str, problem: &Problem) {
         }
         group = group.element(snippet);
     }
-    group = group.element(Level::HELP.message(problem.help.as_str()));
-    report.push_str(&Renderer::plain().render(&[group]));
-    report.push('\n');
+    if let Some(cause) = cause {
+        group = group.element(Level::HELP.message(format!("the text contains {cause}")));
+    }
+    Renderer::plain().render(&[group.element(Level::HELP.message(problem.help.as_str()))])
 }
 
 /// Limits a span to `text`, and widens it to whole characters.
 fn clamp(text: &str, span: &Range<usize>) -> Range<usize> {
-    let start = (0..=span.start.min(text.len())).rfind(|it| text.is_char_boundary(*it)).unwrap_or_default();
-    start..(span.end.max(start)..text.len()).find(|it| text.is_char_boundary(*it)).unwrap_or(text.len())
+    text.floor_char_boundary(span.start)..text.ceil_char_boundary(span.end.max(span.start))
 }

@@ -2,15 +2,18 @@
 
 use std::path::{Path, PathBuf};
 
+use serde::Deserialize as _;
+use toml::de::{DeTable, Deserializer};
+
 use super::backups::CaFile;
 use super::error::{InventoryError, RECLAIM};
 use super::model::{Archive, Cluster, Pairing};
-use super::problem::Problem;
+use super::problem::{Problem, Problems};
 use super::schema::Inventory;
 use super::sql_objects::add_locales;
 use super::standby_cluster::Source;
 use super::validate::{sites, validate};
-use super::{pairing, pasted};
+use super::{limits, pairing, pasted};
 use crate::atomic_file;
 use crate::ssh::Route;
 use crate::ssh::openssh::{self, Lookup};
@@ -22,7 +25,7 @@ pub fn load(path: &Path) -> Result<Cluster, InventoryError> {
 
 /// The text of an inventory file.
 pub fn read(path: &Path) -> Result<String, InventoryError> {
-    pasted::read_to_string(path).map_err(|source| InventoryError::Unreadable { path: path.to_owned(), source })
+    limits::read_text(path).map_err(|source| InventoryError::Unreadable { path: path.to_owned(), source })
 }
 
 /// Replaces the text of an inventory file. Returns the path of a copy of the previous text.
@@ -200,11 +203,16 @@ pub fn parse(name: &str, text: &str) -> Result<Cluster, InventoryError> {
 }
 
 fn parse_with(name: &str, text: &str, ssh_config: Lookup<'_>) -> Result<Cluster, InventoryError> {
-    let inventory: Inventory = toml::from_str(text).map_err(|error| InventoryError::syntax(name, text, &error))?;
-    let mut cluster = validate(&inventory, text, ssh_config).map_err(|mut problems| {
-        pasted::explain(text, &mut problems);
-        InventoryError::semantic(name, text, &problems)
-    })?;
-    cluster.remarks.extend(pasted::invisible_in_strings(text).iter().map(|warning| format!("{name}: {warning}")));
+    let document = DeTable::parse(text).map_err(|error| InventoryError::syntax(name, text, &error))?;
+    let mut excess = Problems::default();
+    limits::check(document.get_ref(), &mut excess);
+    if !excess.0.is_empty() {
+        return Err(InventoryError::semantic(name, text, &excess.0));
+    }
+    let inventory = Inventory::deserialize(Deserializer::from(document))
+        .map_err(|error| InventoryError::schema(name, text, &error))?;
+    let mut cluster =
+        validate(&inventory, text, ssh_config).map_err(|problems| InventoryError::semantic(name, text, &problems))?;
+    cluster.remarks.extend(pasted::invisible_in_string(text).map(|warning| format!("{name}: {warning}")));
     Ok(cluster)
 }

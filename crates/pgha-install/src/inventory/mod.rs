@@ -20,6 +20,7 @@ pub mod hooks;
 mod host;
 mod host_groups;
 mod legacy_access;
+pub(crate) mod limits;
 pub mod model;
 pub mod network;
 pub mod pairing;

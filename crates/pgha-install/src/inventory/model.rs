@@ -363,7 +363,8 @@ impl Cluster {
     /// The owners of databases that have no entry in `[[roles]]`.
     pub fn undeclared_owners(&self) -> BTreeSet<&str> {
         let owners = self.databases.iter().map(|database| database.owner.as_str());
-        owners.filter(|owner| self.declared_role(owner).is_none()).collect()
+        let declared: BTreeSet<&str> = self.roles.iter().map(|role| role.name.as_str()).collect();
+        owners.filter(|owner| !declared.contains(owner)).collect()
     }
 
     /// The roles of applications whose passwords the secrets file may hold.

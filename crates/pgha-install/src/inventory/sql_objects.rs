@@ -188,16 +188,16 @@ pub enum Access {
 
 /// Adds the locales of `databases` to those that the hosts generate.
 pub(super) fn add_locales(locales: &mut Vec<String>, databases: &[Database]) {
-    for locale in databases.iter().filter_map(|database| database.options.host_locale()) {
-        if !locales.iter().any(|known| is_same_locale(known, locale)) {
-            locales.push(locale.to_owned());
-        }
-    }
+    let mut known: BTreeSet<String> = locales.iter().map(|locale| normalized(locale)).collect();
+    let wanted = databases.iter().filter_map(|database| database.options.host_locale());
+    locales.extend(wanted.filter(|locale| known.insert(normalized(locale))).map(str::to_owned));
 }
 
 /// Compares locale names as glibc and ICU do: `de_DE.utf8` is `de_DE.UTF-8`, and `de_DE` is `de-DE`.
 pub fn is_same_locale(one: &str, other: &str) -> bool {
-    let normalized =
-        |name: &str| if name == "POSIX" { "c".to_owned() } else { name.to_lowercase().replace(['-', '_'], "") };
     normalized(one) == normalized(other)
+}
+
+fn normalized(locale: &str) -> String {
+    if locale == "POSIX" { "c".to_owned() } else { locale.to_lowercase().replace(['-', '_'], "") }
 }

@@ -1,6 +1,6 @@
 //! The keys of the secrets file, and which values they accept.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use pgha_core::config::{REPLICATION_USER, REWIND_USER, SUPERUSER};
 
@@ -58,8 +58,8 @@ pub(super) fn role_key(role: &str) -> String {
     ROLES.iter().find(|(own, _)| *own == role).map_or_else(|| owner_key(role), |(_, key)| (*key).to_owned())
 }
 
-pub(super) fn is_owner_key(cluster: &Cluster, key: &str) -> bool {
-    cluster.password_roles().into_iter().any(|owner| owner_key(owner) == key)
+pub(super) fn owner_keys(cluster: &Cluster) -> BTreeSet<String> {
+    cluster.password_roles().into_iter().map(owner_key).collect()
 }
 
 pub(super) fn keys(cluster: &Cluster) -> Vec<String> {

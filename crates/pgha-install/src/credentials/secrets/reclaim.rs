@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 
 use super::error::SecretsError;
-use super::keys::{GENERATION, generation, is_owner_key, keys};
+use super::keys::{GENERATION, generation, keys, owner_keys};
 use super::{file, unknown};
 use crate::credentials::copies::Copies;
 use crate::inventory::model::Cluster;
@@ -55,8 +55,9 @@ impl ReclaimedSecrets {
             values.insert(GENERATION.to_owned(), held_generation.to_string());
         }
         let missing = keys(cluster).into_iter().filter(|key| !values.contains_key(key));
+        let owners = owner_keys(cluster);
         let (in_use, renewed): (Vec<String>, Vec<String>) =
-            missing.partition(|key| !is_complete || is_owner_key(cluster, key));
+            missing.partition(|key| !is_complete || owners.contains(key));
         unknown::set(&mut values, &in_use);
         let is_changed = values != before;
         Ok(Self { path, fetched, unknown: in_use, renewed, content: is_changed.then_some(values) })

@@ -9,8 +9,8 @@ use rand::distr::Alphanumeric;
 
 use super::error::SecretsError;
 use super::keys::{
-    FIRST_INSTALLATION, INSTALLATION, REPLICATION_USERNAME, REPOSITORY, is_hash, is_owner_key, keys, role_key,
-    unusable, written_key,
+    FIRST_INSTALLATION, INSTALLATION, REPLICATION_USERNAME, REPOSITORY, is_hash, keys, owner_keys, role_key, unusable,
+    written_key,
 };
 use super::sites::{OtherFile, import_external};
 use super::tentative::Tentative;
@@ -89,10 +89,13 @@ impl Secrets {
 
     /// Why entries of `[[roles]]` cannot get their passwords from this file, each with its remedy.
     pub(crate) fn role_conflicts(&self, cluster: &Cluster) -> Vec<(String, &'static str)> {
-        let (all, path) = (cluster.password_roles(), self.path.display());
+        let (mut sharing, path) = (BTreeMap::<String, Vec<&str>>::new(), self.path.display());
+        for role in cluster.password_roles() {
+            sharing.entry(role_key(role)).or_default().push(role);
+        }
         let conflict = |role: &str| {
             let (key, written) = (role_key(role), written_key(role));
-            if let Some(other) = all.iter().find(|other| **other != role && role_key(other) == key) {
+            if let Some(other) = sharing.get(&key).into_iter().flatten().find(|other| **other != role) {
                 let what = format!("the roles {role} and {other} would share the key {written} in {path}");
                 return Some((what, "rename one of them, or give it `password = false`"));
             }
@@ -130,8 +133,8 @@ impl Secrets {
 
     /// Names the secrets that `reclaim` has left open because a host was unreachable.
     pub(crate) fn unreclaimed(&self, cluster: &Cluster) -> Option<String> {
-        let (mut open, needed) = (unknown::listed(&self.values), keys(cluster));
-        open.retain(|key| needed.contains(key) && !is_owner_key(cluster, key));
+        let (mut open, needed, owners) = (unknown::listed(&self.values), keys(cluster), owner_keys(cluster));
+        open.retain(|key| !owners.contains(key) && needed.contains(key));
         (!open.is_empty()).then(|| format!("{} still lacks {}", self.path.display(), open.join(", ")))
     }
 

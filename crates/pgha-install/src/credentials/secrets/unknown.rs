@@ -1,6 +1,6 @@
 //! The list of secrets that the cluster uses and the secrets file lacks. They must not be generated.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::key_list;
 
@@ -20,7 +20,7 @@ pub(super) fn set(values: &mut BTreeMap<String, String>, keys: &[String]) {
 }
 
 pub(super) fn without_placeholders(values: &BTreeMap<String, String>) -> BTreeMap<String, String> {
-    let (mut known, placeholders) = (values.clone(), listed(values));
+    let (mut known, placeholders) = (values.clone(), BTreeSet::from_iter(listed(values)));
     known.retain(|key, _| !placeholders.contains(key));
     known
 }

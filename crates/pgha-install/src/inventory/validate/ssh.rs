@@ -9,7 +9,7 @@ use crate::inventory::schema::{Inventory, SshSection};
 use crate::ssh::openssh::{Lookup, Settings, expand_home};
 use crate::ssh::{JumpHost, Login, Route};
 
-/// Limits nested `ProxyJump` settings, which can form a cycle in `~/.ssh/config`.
+/// Limits a list of jump hosts, and nested `ProxyJump` settings, which can form a cycle in `~/.ssh/config`.
 const MAX_JUMPS: usize = 8;
 
 /// The login for one host: its own settings, then those of `[ssh]`, then OpenSSH's.
@@ -29,7 +29,7 @@ pub(super) fn login(
         Some(jump) if jump.get_ref() == "none" => Route::Direct,
         Some(jump) => {
             let Some(hosts) = jump_hosts(jump.get_ref(), ssh_config, 0) else {
-                let expected = "expected `[USER@]HOST[:PORT]`, or a comma-separated list of them";
+                let expected = "expected `[USER@]HOST[:PORT]`, or a comma-separated list of at most 8";
                 problems.at(jump.span(), "invalid jump host", "this value", expected);
                 return Login::default();
             };
@@ -90,6 +90,9 @@ fn route(settings: &Settings, ssh_config: Lookup<'_>, depth: usize) -> Route {
 
 /// Parses `[USER@]HOST[:PORT],…`. The first host may have jump hosts of its own.
 fn jump_hosts(text: &str, ssh_config: Lookup<'_>, depth: usize) -> Option<Vec<JumpHost>> {
+    if text.split(',').count() > MAX_JUMPS {
+        return None;
+    }
     let mut jump_hosts = Vec::new();
     for part in text.split(',').map(str::trim) {
         let (user, rest) = part.rsplit_once('@').map_or((None, part), |(user, rest)| (Some(user.to_owned()), rest));

@@ -3,13 +3,13 @@
 use pgha_core::config::SUPERUSER;
 
 use super::change::{Difference, Name, Statement};
-use super::grants;
+use super::grants::{self, Members};
 use crate::host::catalog::{Catalog, Contents, ExtensionFact};
 use crate::host::sql::{identifier, literal};
-use crate::inventory::sql_objects::{Database, DatabaseRole, Extension, Schema};
+use crate::inventory::sql_objects::{Database, Extension, Schema};
 use crate::resource::change::ChangeKind;
 
-pub(super) fn compare(database: &Database, roles: &[DatabaseRole], catalog: &Catalog, difference: &mut Difference) {
+pub(super) fn compare(database: &Database, members: &Members<'_>, catalog: &Catalog, difference: &mut Difference) {
     if !database.options.has_contents() {
         return;
     }
@@ -36,7 +36,9 @@ pub(super) fn compare(database: &Database, roles: &[DatabaseRole], catalog: &Cat
             None => create_extension(database, declared, catalog, contents, difference),
         }
     }
-    grants::compare(database, &grants::creators(database, owner, roles, catalog, contents), contents, difference);
+    if !database.options.grantees.is_empty() {
+        grants::compare(database, &grants::creators(database, owner, members, contents), contents, difference);
+    }
 }
 
 fn schema(

@@ -1,7 +1,7 @@
 //! Compares all roles and databases of the inventory with the catalog, in the order of their dependencies.
 
 use super::change::Difference;
-use super::{contents, database, role};
+use super::{contents, database, grants, role};
 use crate::credentials::secrets::Secrets;
 use crate::host::catalog::Catalog;
 use crate::inventory::model::Cluster;
@@ -21,9 +21,10 @@ pub(crate) fn difference(cluster: &Cluster, secrets: &Secrets, catalog: &Catalog
         role::memberships(declared, catalog, &mut difference);
         role::settings(declared, catalog, &mut difference);
     }
+    let members = grants::members(&cluster.roles, catalog);
     for declared in &cluster.databases {
         database::compare(declared, catalog, &mut difference);
-        contents::compare(declared, &cluster.roles, catalog, &mut difference);
+        contents::compare(declared, &members, catalog, &mut difference);
     }
     difference
 }

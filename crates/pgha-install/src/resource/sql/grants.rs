@@ -3,7 +3,7 @@
 //! Default privileges belong to the role that creates an object. They are set without `IN SCHEMA`, so that they also cover
 //! schemas that do not exist yet.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use pgha_core::config::SUPERUSER;
 
@@ -27,28 +27,37 @@ struct Rule<'a> {
     forbidden: &'static [&'static str],
 }
 
+/// The entries of `[[roles]]` that are, or will be, direct members of each role.
+pub(super) type Members<'a> = BTreeMap<&'a str, Vec<&'a str>>;
+
+pub(super) fn members<'a>(roles: &'a [DatabaseRole], catalog: &'a Catalog) -> Members<'a> {
+    let mut members = Members::new();
+    for role in roles {
+        let actual = catalog.roles.get(&role.name).into_iter().flat_map(|it| it.member_of.keys());
+        for group in role.member_of.iter().flatten().chain(actual) {
+            members.entry(group).or_default().push(&role.name);
+        }
+    }
+    members
+}
+
 /// The roles that are expected to create objects: those that own the database or something in it, and their declared members.
 /// `postgres` counts only if it owns the database, because the tables of extensions would get its default privileges.
 pub(super) fn creators<'a>(
     database: &'a Database,
     owner: &'a str,
-    roles: &'a [DatabaseRole],
-    catalog: &Catalog,
+    members: &Members<'a>,
     contents: &'a Contents,
 ) -> BTreeSet<&'a str> {
     let declared = database.options.schemas.iter().filter_map(|schema| schema.owner.as_deref());
     let owners = declared.chain(contents.objects.iter().map(|group| group.owner.as_str()));
-    let mut creators: BTreeSet<&str> =
+    let mut pending: Vec<&str> =
         owners.filter(|it| *it != SUPERUSER && !it.starts_with("pg_")).chain([owner]).collect();
-    let is_member = |role: &DatabaseRole, group: &str| {
-        role.member_of.as_ref().is_some_and(|groups| groups.contains(group))
-            || catalog.roles.get(&role.name).is_some_and(|it| it.member_of.contains_key(group))
-    };
-    while let Some(member) = roles
-        .iter()
-        .find(|role| !creators.contains(role.name.as_str()) && creators.iter().any(|it| is_member(role, it)))
-    {
-        creators.insert(&member.name);
+    let mut creators = BTreeSet::new();
+    while let Some(role) = pending.pop() {
+        if creators.insert(role) {
+            pending.extend(members.get(role).into_iter().flatten());
+        }
     }
     creators
 }

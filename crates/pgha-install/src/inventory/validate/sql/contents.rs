@@ -6,21 +6,21 @@ use std::ops::Range;
 use serde::de::DeserializeOwned;
 use toml::{Table, Value};
 
-use super::names::{self, located, require_declared, require_unique};
+use super::names::{self, located, require_unique};
+use super::scope::Scope;
 use crate::inventory::problem::Problems;
-use crate::inventory::schema::Inventory;
 use crate::inventory::spanned::Spanned;
 use crate::inventory::sql_objects::{Access, Extension, Schema};
 use crate::inventory::sql_schema::DatabaseSection;
 
-pub(super) fn schemas(inventory: &Inventory, section: &DatabaseSection, problems: &mut Problems) -> Vec<Schema> {
+pub(super) fn schemas(scope: &Scope<'_>, section: &DatabaseSection, problems: &mut Problems) -> Vec<Schema> {
     let schemas: Vec<(Schema, _)> =
         entries(&section.schemas, "schemas", r#"{ name = "sales", owner = "app" }"#, problems);
     for (Schema { name, owner }, span) in &schemas {
         let is_reserved = name.starts_with("pg_") || name == "information_schema";
         names::check(name, span.clone(), "schema", is_reserved, problems);
         if let Some(owner) = owner {
-            require_declared(inventory, owner, span.clone(), problems);
+            scope.require_declared(owner, span.clone(), problems);
         }
     }
     let names = schemas.iter().map(|(it, span)| (it.name.as_str(), span.clone()));
@@ -49,7 +49,7 @@ pub(super) fn extensions(section: &DatabaseSection, schemas: &[Schema], problems
 }
 
 pub(super) fn grantees(
-    inventory: &Inventory,
+    scope: &Scope<'_>,
     section: &DatabaseSection,
     problems: &mut Problems,
 ) -> BTreeMap<String, Access> {
@@ -57,7 +57,7 @@ pub(super) fn grantees(
     let all: Vec<_> = readers.chain(section.writers.iter().map(|name| (name, Access::Write))).collect();
     let owner = section.owner.as_ref().unwrap_or(&section.name);
     for (name, _) in &all {
-        require_declared(inventory, name.get_ref(), name.span(), problems);
+        scope.require_declared(name.get_ref(), name.span(), problems);
         if name.get_ref() == owner.get_ref() {
             let help = "remove it from the list: an owner has all privileges on its tables";
             problems.at(name.span(), "the owner of a database cannot be its reader or writer", "this role", help);

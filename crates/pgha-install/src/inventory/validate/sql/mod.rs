@@ -3,8 +3,10 @@
 mod contents;
 mod databases;
 mod locale;
+mod memberships;
 mod names;
 mod roles;
+mod scope;
 mod settings;
 #[cfg(test)]
 mod tests;

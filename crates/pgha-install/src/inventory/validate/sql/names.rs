@@ -1,4 +1,4 @@
-//! The names of roles, databases, schemas and extensions, and references to roles.
+//! The names of roles, databases, schemas and extensions.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -39,22 +39,6 @@ pub(super) fn has_default_database(inventory: &Inventory) -> bool {
     let is_adopted = inventory.postgres.keep_superuser_password.is_some();
     let is_external = inventory.standby_cluster.as_ref().is_some_and(|section| section.get_ref().hosts.is_some());
     inventory.databases.is_none() && !is_adopted && !is_external
-}
-
-/// Requiring a declaration catches a typo before any host is changed.
-pub(super) fn require_declared(inventory: &Inventory, name: &str, span: Range<usize>, problems: &mut Problems) {
-    let owners = inventory.databases.iter().flatten().map(|database| database.owner.as_ref().unwrap_or(&database.name));
-    let is_declared = inventory.roles.iter().map(|role| &role.name).chain(owners).any(|known| known.get_ref() == name)
-        || (name == DEFAULT_NAME && has_default_database(inventory));
-    if !is_declared {
-        let title = format!("the role `{}` is not in the inventory", name.escape_debug());
-        problems.at(
-            span,
-            title,
-            "this role",
-            "add it to [[roles]]; an entry with only a name leaves an existing role unchanged",
-        );
-    }
 }
 
 /// Reports each repetition of a name. `what` is a plural.

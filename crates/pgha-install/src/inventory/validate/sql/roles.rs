@@ -1,7 +1,5 @@
 //! Entries `[[roles]]`.
 
-use std::collections::BTreeSet;
-
 use jiff::Timestamp;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
@@ -9,7 +7,9 @@ use pgha_core::config::Pooler;
 use pgha_core::postgres::version::PgVersion;
 use toml::Value;
 
-use super::names::{check_role, located, require_declared, require_unique};
+use super::memberships;
+use super::names::{check_role, located, require_unique};
+use super::scope::Scope;
 use super::settings::{connection_limit, settings};
 use crate::inventory::problem::Problems;
 use crate::inventory::schema::Inventory;
@@ -42,10 +42,10 @@ pub(in crate::inventory::validate) fn roles(
     remarks: &mut Vec<String>,
     problems: &mut Problems,
 ) -> Vec<DatabaseRole> {
-    let sections = &inventory.roles;
+    let (sections, scope) = (&inventory.roles, Scope::new(inventory, version));
     require_unique(sections.iter().map(|it| located(&it.name)), "roles", "list each role once", problems);
-    let roles: Vec<DatabaseRole> = sections.iter().map(|section| role(inventory, section, version, problems)).collect();
-    refuse_cycles(sections, problems);
+    let roles: Vec<DatabaseRole> = sections.iter().map(|section| role(&scope, section, problems)).collect();
+    memberships::check(sections, problems);
     let is_superuser =
         |role: &&DatabaseRole| role.logs_in() && role.attributes.get(&Attribute::Superuser) == Some(&true);
     for role in roles.iter().filter(|_| inventory.pooler.is_some()).filter(is_superuser) {
@@ -57,14 +57,14 @@ pub(in crate::inventory::validate) fn roles(
     roles
 }
 
-fn role(inventory: &Inventory, section: &RoleSection, version: PgVersion, problems: &mut Problems) -> DatabaseRole {
+fn role(scope: &Scope<'_>, section: &RoleSection, problems: &mut Problems) -> DatabaseRole {
     check_role(&section.name, problems);
-    if is_managed(inventory, section.name.get_ref()) {
+    if is_managed(scope.inventory, section.name.get_ref()) {
         let title = format!("pgha manages the role `{}` itself", section.name.get_ref().escape_debug());
         problems.at(section.name.span(), title, "this name", "remove the entry, or choose another name");
     }
     for group in section.member_of.iter().flatten() {
-        check_group(inventory, group, version, problems);
+        check_group(scope, group, problems);
     }
     let attributes = [
         (Attribute::Login, section.login),
@@ -82,7 +82,7 @@ fn role(inventory: &Inventory, section: &RoleSection, version: PgVersion, proble
         connection_limit: connection_limit(section.connection_limit.as_ref(), problems),
         valid_until: section.valid_until.as_ref().and_then(|value| expiry(value, problems)),
         member_of: section.member_of.as_ref().map(|groups| groups.iter().map(|it| it.get_ref().clone()).collect()),
-        settings: settings(inventory, &section.settings, version, problems),
+        settings: settings(scope, &section.settings, problems),
     }
 }
 
@@ -124,10 +124,10 @@ fn expiry(value: &Spanned<Value>, problems: &mut Problems) -> Option<Expiry> {
     time.map(Expiry::At)
 }
 
-fn check_group(inventory: &Inventory, group: &Spanned<String>, version: PgVersion, problems: &mut Problems) {
-    let name = group.get_ref().as_str();
+fn check_group(scope: &Scope<'_>, group: &Spanned<String>, problems: &mut Problems) {
+    let (name, version) = (group.get_ref().as_str(), scope.catalog.version());
     if !name.starts_with("pg_") {
-        return require_declared(inventory, name, group.span(), problems);
+        return scope.require_declared(name, group.span(), problems);
     }
     let known: Vec<&str> =
         PREDEFINED.iter().filter(|(_, since)| *since <= version.major()).map(|(it, _)| *it).collect();
@@ -135,32 +135,5 @@ fn check_group(inventory: &Inventory, group: &Spanned<String>, version: PgVersio
         let title =
             format!("PostgreSQL {version} has no predefined role `{}` that can be granted", name.escape_debug());
         problems.at(group.span(), title, "this role", format!("expected one of {}", known.join(", ")));
-    }
-}
-
-/// Reports each membership that is part of a cycle.
-fn refuse_cycles(sections: &[RoleSection], problems: &mut Problems) {
-    let groups_of = |name: &str| {
-        let section = sections.iter().find(|section| section.name.get_ref() == name);
-        section.and_then(|section| section.member_of.as_deref()).unwrap_or_default()
-    };
-    for member in sections.iter().map(|section| section.name.get_ref()) {
-        for group in groups_of(member) {
-            let (mut reached, mut pending) = (BTreeSet::new(), vec![group.get_ref()]);
-            while let Some(next) = pending.pop() {
-                if reached.insert(next) {
-                    pending.extend(groups_of(next).iter().map(Spanned::get_ref));
-                }
-            }
-            if reached.contains(member) {
-                let title = format!("the role `{}` would be a member of itself", member.escape_debug());
-                problems.at(
-                    group.span(),
-                    title,
-                    "through this role",
-                    "PostgreSQL allows no cycle: remove one of its memberships",
-                );
-            }
-        }
     }
 }

@@ -2,13 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use pgha_core::postgres::parameters::{Catalog, Refusal};
-use pgha_core::postgres::version::PgVersion;
+use pgha_core::postgres::parameters::Refusal;
 use toml::Value;
 
-use super::names::require_declared;
+use super::scope::Scope;
 use crate::inventory::problem::Problems;
-use crate::inventory::schema::Inventory;
 use crate::inventory::setting::{Setting, Settings};
 use crate::inventory::spanned::Spanned;
 
@@ -21,16 +19,11 @@ pub(super) fn connection_limit(given: Option<&Spanned<i32>>, problems: &mut Prob
 }
 
 pub(super) fn settings(
-    inventory: &Inventory,
+    scope: &Scope<'_>,
     given: &BTreeMap<Spanned<String>, Spanned<Value>>,
-    version: PgVersion,
     problems: &mut Problems,
 ) -> Settings {
-    let mut settings = Settings::new();
-    if given.is_empty() {
-        return settings;
-    }
-    let catalog = Catalog::built_in(version);
+    let (mut settings, catalog) = (Settings::new(), &scope.catalog);
     for (key, value) in given {
         let (name, title) =
             (key.get_ref().to_ascii_lowercase(), format!("invalid setting {}", key.get_ref().escape_debug()));
@@ -44,7 +37,7 @@ pub(super) fn settings(
             // It is not in `pg_settings`.
             (Setting::Text(role), _) if name == "role" => {
                 if role != "none" {
-                    require_declared(inventory, role, value.span(), problems);
+                    scope.require_declared(role, value.span(), problems);
                 }
             }
             (_, Ok(_)) if catalog.awaits_restart(&name) => {

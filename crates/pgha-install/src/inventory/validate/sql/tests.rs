@@ -22,7 +22,11 @@ fn a_mistake_is_named_with_its_place() {
         ("roles = [{ name = 'r' }, { name = \"r\" }]", "\"r\"", "two roles are named"),
         ("roles = [{ name = 'r', member_of = ['typo'] }]", "'typo'", "not in the inventory"),
         ("roles = [{ name = 'r', member_of = ['pg_maintain'] }]", "'pg_", "15 has no predefined role"),
-        ("roles = [{ name = 'r', member_of = ['s'] }, { name = 's', member_of = ['r'] }]", "'s'", "member of itself"),
+        (
+            "roles = [{ name = 'r', member_of = ['s'] }, { name = 's', member_of = [\"r\"] }]",
+            "\"r\"",
+            "member of itself",
+        ),
         ("roles = [{ name = 'r', connection_limit = -2 }]", "-2", "invalid connection_limit"),
         ("roles = [{ name = 'r', valid_until = 2030-01-01T10:00:00 }]", "2030", "invalid valid_until"),
         ("roles = [{ name = 'r', settings = { work_mam = 1 } }]", "work", "work_mem"),
@@ -51,6 +55,21 @@ fn a_mistake_is_named_with_its_place() {
         let error = parse(keys).unwrap_err();
         let location = format!("t:1:{}\n", keys.find(place).unwrap() + 1);
         assert!(error.contains(title) && error.contains(&location), "{keys}\n{error}");
+    }
+}
+
+#[test]
+fn a_chain_of_memberships_is_limited_in_either_order() {
+    for length in [100, 101, 4000] {
+        let role = |number: usize| format!("{{ name = 'r{number}', member_of = ['r{}', 'app'] }}", number + 1);
+        let mut roles: Vec<String> = (0..length).map(role).collect();
+        roles.push(format!("{{ name = 'r{length}' }}"));
+        for _ in 0..2 {
+            let error = parse(&format!("roles = [\n{}]", roles.join(",\n"))).err().unwrap_or_default();
+            assert_eq!(error.contains("exceeds the limit of 100 memberships"), length > 100, "{length}: {error}");
+            assert_eq!(error.is_empty(), length == 100, "{error}");
+            roles.reverse();
+        }
     }
 }
 
