@@ -1,22 +1,24 @@
 //! Removes what ties a clone to its source's surroundings, and runs the operator's masking scripts.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 
 use anyhow::{Context as _, ensure};
 use pgha_core::config::Config;
 use pgha_core::restore::CloneRequest;
-use postgres_protocol::escape::escape_literal;
+use postgres_protocol::escape::{escape_identifier, escape_literal};
 use tokio::process::Command;
 
 use crate::restore::layout;
 
 /// A connection limit of -2 marks a database whose `DROP DATABASE` was interrupted.
-const DATABASES: &str = "SELECT json_agg(datname) FROM pg_database WHERE datallowconn AND datconnlimit <> -2;";
+const DATABASES: &str = "SELECT json_object_agg(datname, datallowconn) FROM pg_database
+    WHERE datname <> 'template0' AND datconnlimit <> -2;";
 
 /// Overrides the defaults of roles and databases. The replica role also keeps the trigger of `pg_cron`, which is not
 /// preloaded, from firing.
 const OPTIONS: &str = "-c statement_timeout=0 -c default_transaction_read_only=off -c role=none \
-                       -c session_replication_role=replica";
+                       -c session_replication_role=replica -c session_preload_libraries= -c local_preload_libraries=";
 
 /// For the promoted, running copy. Returns sentences for the operator, one per line.
 pub(super) async fn run(config: &Config, request: &CloneRequest) -> anyhow::Result<String> {
@@ -28,16 +30,28 @@ pub(super) async fn run(config: &Config, request: &CloneRequest) -> anyhow::Resu
         );
     }
     let mut notes = as_system(config, "postgres", &sql).await?;
-    let databases: Vec<String> = serde_json::from_str(&as_system(config, "postgres", DATABASES).await?)?;
-    for database in &databases {
+    let databases: BTreeMap<String, bool> = serde_json::from_str(&as_system(config, "postgres", DATABASES).await?)?;
+    for (database, is_open) in &databases {
+        if !is_open {
+            allow_connections(config, database, true).await?;
+        }
         notes.push_str(&as_system(config, database, include_str!("detach_database.sql")).await?);
+        if !is_open {
+            allow_connections(config, database, false).await?;
+        }
     }
     for (database, script) in &request.sql {
         // Foreign keys and triggers apply as usual. A transaction that the script leaves open must not be lost silently.
-        let script = format!("SET session_replication_role = origin; {script}\n; COMMIT;");
+        let triggers = if config.postgres.version.has_login_triggers() { "SET event_triggers = on;" } else { "" };
+        let script = format!("SET session_replication_role = origin; {triggers} {script}\n; COMMIT;");
         psql(config, database, &script).await.with_context(|| format!("clone.sql.{database} failed"))?;
     }
     Ok(notes)
+}
+
+async fn allow_connections(config: &Config, database: &str, allows: bool) -> anyhow::Result<()> {
+    let sql = format!("ALTER DATABASE {} ALLOW_CONNECTIONS {allows};", escape_identifier(database));
+    as_system(config, "postgres", &sql).await.map(drop)
 }
 
 /// Runs pgha's own statements, which must not resolve to a user's functions.
@@ -54,7 +68,9 @@ async fn psql(config: &Config, database: &str, sql: &str) -> anyhow::Result<Stri
     command.env("PGHOST", connection.socket_dir).env("PGPORT", connection.port.to_string());
     command.env("PGUSER", connection.user).env("PGDATABASE", database).env("PGCLIENTENCODING", "UTF8");
     let timeout = if config.postgres.version.has_transaction_timeout() { " -c transaction_timeout=0" } else { "" };
-    command.env("PGOPTIONS", [OPTIONS, timeout].concat()).current_dir("/").stdin(File::open(&script)?);
+    // A login trigger would run before anything is detached.
+    let triggers = if config.postgres.version.has_login_triggers() { " -c event_triggers=off" } else { "" };
+    command.env("PGOPTIONS", [OPTIONS, timeout, triggers].concat()).current_dir("/").stdin(File::open(&script)?);
     let output = command.kill_on_drop(true).output().await.context("cannot run psql")?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr).trim());
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())

@@ -4,3 +4,5 @@
 
 pub(crate) mod command;
 mod detach;
+#[cfg(test)]
+mod tests;
