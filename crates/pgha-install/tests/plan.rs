@@ -7,12 +7,14 @@ use std::path::{Path, PathBuf};
 
 use pgha_core::config::Config;
 use pgha_core::lease::timing::Profile;
+use pgha_core::postgres::parameters::start::LIBRARIES;
 use pgha_core::types::time::Millis;
 use pgha_core::wire::ClusterConfig;
 use pgha_install::credentials::pki::Pki;
 use pgha_install::credentials::secrets::Secrets;
 use pgha_install::engine::plan::{DatabasePlan, HostPlan, Plan, PlanError};
 use pgha_install::engine::rollout::Rollout;
+use pgha_install::host::catalog::Catalog;
 use pgha_install::host::content::Content;
 use pgha_install::host::ensemble::Ensemble;
 use pgha_install::host::facts::{DataDir, Device, Facts, FileFact, UnitFact};
@@ -21,6 +23,7 @@ use pgha_install::host::operation::{Access, Operation, WriteFile};
 use pgha_install::host::script::{self, Script};
 use pgha_install::inventory::model::{Archive, Cluster, Host, Leaving};
 use pgha_install::inventory::network::Families;
+use pgha_install::inventory::sql_objects::Extension;
 use pgha_install::inventory::{self, Role, Synchronous, Tls};
 use pgha_install::resource::{Change, ChangeKind};
 use pgha_install::roles::binaries::Programs;
@@ -216,7 +219,10 @@ fn only_the_inventory_wins_over_the_clusters_settings() {
     let config = Config::parse(&text).unwrap();
     assert_eq!(config.postgres.defaults["shared_buffers"], "2048MB");
     assert!(config.postgres.parameters.keys().eq(["max_connections", "work_mem"]), "{text}");
-    assert_eq!(config.bootstrap.parameters["max_connections"], "300", "the first settings contradict the inventory");
+    assert_eq!(
+        config.bootstrap.parameters["max_connections"], "200",
+        "300 would outlast its removal from the inventory"
+    );
     assert!(!config.bootstrap.parameters.contains_key("work_mem"));
 }
 
@@ -689,6 +695,59 @@ fn another_listen_address_restarts_postgres() {
     assert_eq!(settings_awaiting_restart(&blueprint, &host, &all).unwrap(), [""; 0]);
     blueprint.cluster.families = Families::Ipv6Clients;
     assert_eq!(settings_awaiting_restart(&blueprint, &host, &all).unwrap(), ["listen_addresses"]);
+}
+
+/// Declares extensions in the first database.
+fn declare(blueprint: &mut Blueprint, names: &[&str]) {
+    let extension = |name: &&str| Extension { name: (*name).to_owned(), ..Extension::default() };
+    blueprint.cluster.databases[0].options.extensions = names.iter().map(extension).collect();
+}
+
+#[test]
+fn the_library_of_an_extension_is_preloaded_until_no_database_has_it() {
+    let keep = tempfile::tempdir().unwrap();
+    let mut blueprint = blueprint(example("lab"), keep.path());
+    let (host, mut fake) = (blueprint.cluster.hosts[0].clone(), Fake::default());
+    // The parameters that need a restart, and the new defaults.
+    let run = |blueprint: &Blueprint, fake: &mut Fake| {
+        let restart = settings_awaiting_restart(blueprint, &host, &fake.known(&host)).unwrap();
+        fake.install(blueprint, &host);
+        let text = fake.facts.files["/etc/pgha/agent.toml"].text.clone().unwrap();
+        (restart, Config::parse(&text).unwrap().postgres.defaults)
+    };
+    let (restart, first) = run(&blueprint, &mut fake);
+    assert!(restart.is_empty() && first[LIBRARIES] == "pg_stat_statements");
+    assert_eq!(first["pg_stat_statements.track_utility"], "off");
+    declare(&mut blueprint, &["pg_stat_statements", "hstore"]);
+    assert_eq!(run(&blueprint, &mut fake), (Vec::new(), first.clone()));
+
+    declare(&mut blueprint, &["pgaudit", "pg_cron"]);
+    let (restart, with) = run(&blueprint, &mut fake);
+    assert_eq!(restart, ["cron.database_name", "cron.use_background_workers", LIBRARIES]);
+    assert_eq!(with[LIBRARIES], "pg_stat_statements,pg_cron,pgaudit");
+    assert_eq!(with["cron.database_name"], blueprint.cluster.databases[0].name);
+
+    declare(&mut blueprint, &[]);
+    assert_eq!(run(&blueprint, &mut fake), (Vec::new(), with));
+    let created_extensions = Some(["pgaudit".to_owned()].into());
+    fake.facts.catalog = Some(Catalog { created_extensions, ..Catalog::default() });
+    assert_eq!(run(&blueprint, &mut fake).1[LIBRARIES], "pg_stat_statements,pgaudit");
+}
+
+#[test]
+fn the_plan_names_what_the_inventory_unloads_or_overrides() {
+    let keep = tempfile::tempdir().unwrap();
+    let mut blueprint = blueprint(example("lab"), keep.path());
+    blueprint.cluster.parameters.insert(LIBRARIES.to_owned(), "passwordcheck".to_owned());
+    let mut all = in_use(&blueprint);
+    let stored = br#"{"postgresql":{"parameters":{"shared_preload_libraries":"pgaudit","jit":"off"}}}"#;
+    let primary = all.values_mut().find(|facts| facts.is_primary()).unwrap();
+    primary.settings = Some(ClusterConfig::parse(stored).unwrap());
+    let parameters = [(LIBRARIES, "auto_explain"), ("jit", "on")];
+    blueprint.cluster.parameters.extend(parameters.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    let dangers = Plan::make(&blueprint, &all).unwrap().dangers(true).concat();
+    assert!(dangers.contains("passwordcheck will be unloaded") && !dangers.contains("pgaudit"), "{dangers}");
+    assert!(dangers.contains("override the jit that was set with pghactl"), "{dangers}");
 }
 
 #[test]

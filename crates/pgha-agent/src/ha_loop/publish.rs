@@ -11,6 +11,7 @@ use pgha_core::diagnostics::reason::Reason;
 use pgha_core::observation::Origin;
 use pgha_core::observation::{Dcs, Observation, Postgres, Role, Watchdog};
 use pgha_core::postgres::capacity::OutOfCapacity;
+use pgha_core::postgres::parameters::preload;
 use pgha_core::types::name::NodeName;
 use pgha_core::wire::Member;
 use pgha_host::clock;
@@ -158,6 +159,7 @@ fn without_place(me: &NodeName, input: &LoopInput) -> BTreeSet<NodeName> {
 fn own_settings(config: &Config, settings: &Reloadable, observation: &Observation) -> BTreeSet<String> {
     let by_hand = observation.settings.iter().filter(|it| it.origin == Origin::AlterSystem && !it.is_overridden());
     let names = settings.parameters.keys().map(|name| name.to_ascii_lowercase());
+    let names = names.filter(|name| !preload::PARAMETERS.contains(&name.as_str()));
     let tls = config.postgres.tls.iter().flat_map(|_| Tls::SETTINGS).map(str::to_owned);
     names.chain(by_hand.map(|setting| setting.name.to_ascii_lowercase())).chain(tls).collect()
 }

@@ -146,7 +146,8 @@ async fn a_missing_library_causes_a_failover_only_if_a_standby_has_it() {
     session.batch_execute("ALTER ROLE postgres RESET session_preload_libraries").await.unwrap();
 
     let setting = |value| json!({"postgresql": {"parameters": {"session_preload_libraries": value}}});
-    world.configure(&primary, setting(json!("missing"))).await;
+    // The file exists, so the setting is accepted.
+    world.configure(&primary, setting(json!("llvmjit_types.bc"))).await;
     await_finding(&mut world, &primary, "logins_fail").await;
     stays_primary(&mut world, &primary).await;
     world.configure(&primary, setting(json!(null))).await;

@@ -31,9 +31,11 @@ async fn defaults_of_clients_are_not_those_of_agents() {
     let client = world.member(&primary).connect().await.unwrap();
     let roles = "CREATE ROLE app; ALTER ROLE postgres SET role = 'app'; ALTER DATABASE postgres SET search_path = app";
     client.batch_execute(roles).await.unwrap();
+    client.batch_execute("ALTER ROLE ALL SET default_transaction_isolation = serializable").await.unwrap();
+    let finding = await_finding(&mut world, &standby, "weak_setting").await;
+    assert!(finding.contains("every query on the read port fails"), "{finding}");
     let parameters = serde_json::json!({
         "default_transaction_read_only": "on",
-        "default_transaction_isolation": "serializable",
         "default_transaction_deferrable": "on",
         "statement_timeout": "1",
         "lock_timeout": "1",
@@ -51,8 +53,9 @@ async fn defaults_of_clients_are_not_those_of_agents() {
     world.await_heir(&standby, &primary, SOON).await;
     let none: serde_json::Map<_, _> =
         parameters.as_object().unwrap().keys().map(|name| (name.clone(), serde_json::Value::Null)).collect();
-    // No client gets in, but the agents do.
-    let libraries = serde_json::json!({"postgresql": {"parameters": {"session_preload_libraries": "no_such_library"}}});
+    // No client gets in, but the agents do. The file exists, so the setting is accepted.
+    let libraries =
+        serde_json::json!({"postgresql": {"parameters": {"session_preload_libraries": "llvmjit_types.bc"}}});
     world.configure(&standby, libraries).await;
     settle().await;
     let (former, heir) = (primary, standby);

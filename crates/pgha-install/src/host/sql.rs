@@ -26,11 +26,12 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Override what is set for clients in `postgresql.conf`, for the role, or by the owner of the database.
-const SETTINGS: [(&str, &str); 7] = [
+const SETTINGS: [(&str, &str); 8] = [
     ("search_path", "pg_catalog,pg_temp"),
     ("role", "none"),
     ("standard_conforming_strings", "on"),
     ("default_transaction_read_only", "off"),
+    ("default_transaction_isolation", "read committed"),
     ("statement_timeout", "0"),
     ("idle_session_timeout", "0"),
     ("idle_in_transaction_session_timeout", "0"),

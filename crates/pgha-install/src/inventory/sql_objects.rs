@@ -8,6 +8,11 @@ use serde::{Deserialize, Serialize};
 
 use super::setting::Settings;
 
+/// The extension that runs scheduled jobs.
+pub const CRON: &str = "pg_cron";
+/// The parameter that names its database.
+pub const CRON_DATABASE: &str = "cron.database_name";
+
 /// A role of PostgreSQL, as opposed to the role of a host.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DatabaseRole {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use pgha_core::diagnostics::finding::Finding;
 use pgha_core::observation::SynchronousCommit;
-use pgha_core::postgres::parameters::risks::durability_risk;
+use pgha_core::postgres::parameters::risks::{breakage, durability_risk};
 use pgha_core::postgres::parameters::{Catalog, Checked, Row};
 
 use super::connection::Connection;
@@ -47,9 +47,10 @@ pub(crate) struct SessionDefault {
 }
 
 impl SessionDefault {
-    /// A finding if the setting weakens pgha's durability guarantees.
+    /// A finding if the setting weakens pgha's durability guarantees, or breaks a part of the cluster.
     pub(crate) fn finding(&self, synchronous: bool) -> Option<Finding> {
-        let why = durability_risk(&self.setting, &self.value, synchronous)?;
+        let why = durability_risk(&self.setting, &self.value, synchronous);
+        let why = why.or_else(|| breakage(&self.setting, &self.value))?;
         let (setting, value, whose) = (self.setting.clone(), self.value.clone(), self.whose.clone());
         Some(Finding::WeakSetting { setting, value, whose, why })
     }
@@ -87,13 +88,15 @@ SELECT lower(name) AS name, coalesce(setting, '') AS value, NOT applied AS waits
 const ROLES: &str =
     "SELECT oid::bigint AS number, rolname::text AS name FROM pg_authid WHERE rolreplication OR rolsuper";
 
-// Settings for all roles and databases show in the heartbeat.
+// Settings for all roles and databases show in the heartbeat, except for one that the agent's session overrides.
 const GIVEN: &str = "
 SELECT option_name AS name, option_value AS value,
        coalesce(' for the role ' || rolname, '') || coalesce(' in the database ' || datname, '') AS whose
   FROM pg_db_role_setting CROSS JOIN pg_options_to_table(setconfig)
   LEFT JOIN pg_authid ON pg_authid.oid = setrole LEFT JOIN pg_database ON pg_database.oid = setdatabase
- WHERE setrole <> 0 OR setdatabase <> 0";
+ WHERE setrole <> 0 OR setdatabase <> 0 OR option_name = 'default_transaction_isolation'
+UNION ALL
+SELECT lower(name), setting, '' FROM pg_file_settings WHERE applied AND lower(name) = 'default_transaction_isolation'";
 
 /// Runs the queries; the parameter catalog is read only if `catalog` is set.
 pub(crate) async fn ask(context: &Context, catalog: bool) -> Result<CatalogReport, QueryError> {

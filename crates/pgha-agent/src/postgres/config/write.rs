@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::io;
 
 use pgha_core::diagnostics::finding::Finding;
-use pgha_core::postgres::parameters::OWNED_PARAMETERS;
+use pgha_core::postgres::parameters::start::LIBRARIES;
+use pgha_core::postgres::parameters::{OWNED_PARAMETERS, preload};
 use pgha_host::files;
 
 use super::bounds::Bounds;
@@ -55,6 +56,7 @@ impl ConfigFiles {
         overridden |= self.refresh_upstream()?;
         // ALTER SYSTEM, and tools that restore backups, leave settings here that would override ours.
         overridden |= self.purge_auto_conf()?;
+        overridden |= self.complete_auto_conf(validated)?;
         Ok(conf || maps || hba || overridden)
     }
 
@@ -85,6 +87,20 @@ impl ConfigFiles {
         }
         tracing::warn!(path = %path.display(), "removing lines that pgha has not written");
         files::replace(&path, kept.as_bytes())?;
+        Ok(true)
+    }
+
+    /// Adds the configured libraries to a list from `ALTER SYSTEM`, which would unload them. Returns whether it lacked any.
+    fn complete_auto_conf(&self, validated: &ValidatedSettings) -> io::Result<bool> {
+        let data_dir = &self.config.postgres.data_dir;
+        let Some(configured) = validated.settings.get(LIBRARIES) else { return Ok(false) };
+        let Some(own) = auto_conf::read(data_dir)?.remove(LIBRARIES) else { return Ok(false) };
+        let all = preload::combined(configured, &own);
+        if all == own {
+            return Ok(false);
+        }
+        tracing::warn!(libraries = all, "adding the cluster's libraries to {LIBRARIES} in postgresql.auto.conf");
+        auto_conf::change(data_dir, &BTreeMap::from([(LIBRARIES.to_owned(), Some(all))]))?;
         Ok(true)
     }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::refusal::Refusal;
+use super::risks::breakage;
 use super::value::{Unit, parse_bool, parse_int, parse_real};
 use super::{built_in, owned};
 use crate::diagnostics::suggestion::nearest;
@@ -47,6 +48,8 @@ struct Definition {
     internal: bool,
     /// Read when Postgres starts, and never again.
     of_start: bool,
+    /// `SET` can change it.
+    of_session: bool,
     /// Of a library that is not loaded: Postgres takes any value, until it loads that.
     absent: bool,
 }
@@ -131,8 +134,14 @@ impl Catalog {
 
     /// Adds a parameter of which only the name is known. Any value passes [`Self::check`].
     pub fn add(&mut self, name: &str) {
-        let definition =
-            Definition { name: name.to_owned(), kind: Kind::Text, internal: false, of_start: false, absent: false };
+        let definition = Definition {
+            name: name.to_owned(),
+            kind: Kind::Text,
+            internal: false,
+            of_start: false,
+            of_session: true,
+            absent: false,
+        };
         self.definitions.entry(name.to_ascii_lowercase()).or_insert(definition);
     }
 
@@ -177,6 +186,17 @@ impl Catalog {
     /// Whether a change of this setting waits for a restart of Postgres.
     pub fn awaits_restart(&self, name: &str) -> bool {
         self.definition(&name.to_ascii_lowercase()).is_some_and(|definition| definition.of_start)
+    }
+
+    /// Whether a role or a database cannot have its own value of this setting.
+    pub fn is_server_wide(&self, name: &str) -> bool {
+        self.definition(&name.to_ascii_lowercase()).is_some_and(|definition| !definition.of_session)
+    }
+
+    /// [`breakage`] for any spelling of a valid setting.
+    pub fn breakage(&self, name: &str, text: &str) -> Option<&'static str> {
+        let Ok(Checked::Known(value)) = self.check(name, text) else { return None };
+        breakage(&name.to_ascii_lowercase(), &value)
     }
 
     fn unknown(&self, lower: &str) -> Refusal {
@@ -252,6 +272,7 @@ impl Definition {
             name: row.name.to_owned(),
             kind,
             of_start: row.context == "postmaster",
+            of_session: matches!(row.context, "user" | "superuser"),
             internal: row.context == "internal",
             absent: false,
         }

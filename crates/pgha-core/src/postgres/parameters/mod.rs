@@ -6,13 +6,15 @@
 //! | [`value`] | parses a value as PostgreSQL does |
 //! | [`defaults`] | where pgha's defaults differ from PostgreSQL's, and why |
 //! | [`owned`] | the parameters that pgha manages |
-//! | [`risks`] | valid values that deserve a warning |
+//! | [`preload`] | how the lists of preloaded libraries add up |
+//! | [`risks`] | valid values that deserve a warning or a refusal |
 //! | [`start`] | problems that only a start would reveal, such as conflicting values or missing libraries |
 
 mod built_in;
 mod catalog;
 pub mod defaults;
 mod owned;
+pub mod preload;
 mod refusal;
 pub mod risks;
 pub mod start;

@@ -1,4 +1,4 @@
-//! Valid parameter values that endanger durability, or prevent the diagnosis of a crash.
+//! Valid parameter values that break a part of the cluster, endanger durability, or prevent the diagnosis of a crash.
 
 use crate::postgres::synchronous_commit::SynchronousCommit;
 
@@ -37,11 +37,32 @@ pub fn durability_risk(name: &str, value: &str, synchronous: bool) -> Option<&'s
     })
 }
 
-/// How this value harms the cluster if all members have it.
-pub fn cluster_wide_risk(name: &str, value: &str) -> Option<&'static str> {
-    (name == "recovery_min_apply_delay" && value != "0").then_some(
-        "every standby is delayed, which slows failovers and commits with remote_apply; set one host's key `delay` instead",
-    )
+/// What this value breaks while the health checks pass, if the cluster, a database or a role has it.
+///
+/// It is refused when it is set. One that is already in effect stays, because applications may rely on it.
+pub fn breakage(name: &str, value: &str) -> Option<&'static str> {
+    let has_libdir = || value.split(':').any(|path| path == "$libdir" || path.starts_with("/usr/lib/postgresql/"));
+    Some(match (name, value) {
+        ("default_transaction_isolation", "serializable") => {
+            "a standby cannot run serializable transactions, so every query on the read port fails; have writers \
+             request the level, with BEGIN ISOLATION LEVEL SERIALIZABLE or in their driver"
+        }
+        ("transaction_isolation" | "transaction_read_only" | "transaction_deferrable", _) => {
+            "it ends with the current transaction; set the parameter with the prefix `default_`"
+        }
+        ("recovery_min_apply_delay", _) if value != "0" => {
+            "every standby is delayed, so reads are stale and a failover is slow; set one host's key `delay` instead"
+        }
+        ("wal_receiver_status_interval", "0") => "standbys send no status updates, so synchronous commits are blocked",
+        ("pre_auth_delay" | "post_auth_delay", _) if value != "0" => {
+            "this debugging aid delays the logins of standbys, agents and poolers"
+        }
+        ("db_user_namespace", "on") => "standbys, agents and poolers cannot log in; create ordinary roles instead",
+        ("dynamic_library_path", _) if !has_libdir() => {
+            "standbys cannot load the WAL receiver; add `$libdir` to the path"
+        }
+        _ => return None,
+    })
 }
 
 /// How this value prevents the diagnosis of a crash, if it does. The agent needs English messages in plain log lines.
@@ -75,6 +96,20 @@ mod tests {
         ] {
             assert!(plain.iter().all(|value| logging_risk(name, value).is_none()), "{name}");
             assert!(silent.iter().all(|value| logging_risk(name, value).is_some()), "{name}");
+        }
+    }
+
+    #[test]
+    fn values_that_break_standbys_or_logins_are_known() {
+        for (name, harmless, breaking) in [
+            ("default_transaction_isolation", "repeatable read", "serializable"),
+            ("recovery_min_apply_delay", "0", "1000"),
+            ("wal_receiver_status_interval", "10", "0"),
+            ("pre_auth_delay", "0", "5"),
+            ("db_user_namespace", "off", "on"),
+            ("dynamic_library_path", "/opt/lib:$libdir", "/opt/lib"),
+        ] {
+            assert!(breakage(name, harmless).is_none() && breakage(name, breaking).is_some(), "{name}");
         }
     }
 

@@ -7,17 +7,17 @@ use super::document::ClusterConfig;
 use super::reader;
 use super::refused::Refused;
 use super::settings::PARAMETERS;
-use crate::postgres::parameters::risks::{cluster_wide_risk, durability_risk, logging_risk};
+use crate::postgres::parameters::risks::{durability_risk, logging_risk};
 use crate::postgres::parameters::{Catalog, Checked};
 use crate::types::name::NodeName;
 use crate::wire::member::Member;
 
 impl ClusterConfig {
-    /// [`Self::refused`], and every parameter that a server with this catalog would reject.
+    /// [`Self::refused`], and every parameter that a server with this catalog would reject, or that would break the cluster.
     pub fn refused_by(&self, catalog: &Catalog) -> Vec<Refused> {
-        let parameters = self.settings().parameters.iter().filter_map(|(name, text)| {
-            let why = catalog.check(name, text).err()?;
-            Some(Refused::parameter(name, &why))
+        let parameters = self.settings().parameters.iter().filter_map(|(name, text)| match catalog.check(name, text) {
+            Ok(_) => Some(Refused::parameter(name, &catalog.breakage(name, text)?)),
+            Err(why) => Some(Refused::parameter(name, &why)),
         });
         self.refused().iter().cloned().chain(parameters).collect()
     }
@@ -28,7 +28,7 @@ impl ClusterConfig {
         let parameters = self.settings().parameters.iter().filter_map(|(name, text)| match catalog.check(name, text).ok()? {
             Checked::Known(value) => {
                 let lower = name.to_ascii_lowercase();
-                let why = durability_risk(&lower, &value, synchronous).or_else(|| logging_risk(&lower, &value)).or_else(|| cluster_wide_risk(&lower, &value))?;
+                let why = durability_risk(&lower, &value, synchronous).or_else(|| logging_risk(&lower, &value))?;
                 Some(format!("{PARAMETERS}{name} = {text}: {why}"))
             }
             Checked::Placeholder => Some(format!(

@@ -123,7 +123,7 @@ fn hint(error: &str) -> &'static str {
         ("is not available", "add the extension's package to postgres.packages"),
         (
             "shared_preload_libraries",
-            "add the extension's library to shared_preload_libraries in [postgres.parameters]",
+            "apply a pending restart, or add the extension's library to shared_preload_libraries in [postgres.parameters]",
         ),
         ("accessed by other users", "close the sessions in the template database, and run again"),
         ("locale name", "if the locale is new on this host, run `pgha-install restart`, and then run again"),

@@ -225,6 +225,19 @@ async fn the_plan_warns_of_an_owners_other_password_and_of_grants_on_extensions(
 }
 
 #[tokio::test]
+async fn unloading_a_library_of_a_role_needs_a_confirmation() {
+    with_operator(async |it| {
+        it.sql("postgres", "CREATE ROLE api; ALTER ROLE api SET session_preload_libraries = auto_explain").await;
+        for (list, is_unloaded) in [("'passwordcheck'", true), ("'passwordcheck', 'auto_explain'", false)] {
+            let keys = format!("roles = [{{ name = 'api', settings.session_preload_libraries = [{list}] }}]");
+            let dangers: String = it.plan(&keys).await.changes.into_iter().filter_map(|change| change.danger).collect();
+            assert_eq!(dangers.contains("will no longer load auto_explain"), is_unloaded);
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn an_owner_a_newer_extension_and_the_search_path_stay() {
     with_operator(async |it| {
         it.sql("postgres", "CREATE ROLE app LOGIN; CREATE ROLE old; CREATE DATABASE shop OWNER old").await;

@@ -11,6 +11,7 @@ use crate::host::catalog;
 use crate::host::facts::Facts;
 use crate::host::sql::Psql;
 use crate::output::event::Failure;
+use crate::roles::omitted_libraries;
 
 /// Adds it to the facts of the primary, unless that has just failed to answer: the run may be what repairs it.
 pub(crate) async fn read_catalog(hosts: &Hosts<'_>, all: &mut BTreeMap<String, Facts>) -> Result<(), Outcome> {
@@ -25,9 +26,17 @@ pub(crate) async fn read_catalog(hosts: &Hosts<'_>, all: &mut BTreeMap<String, F
 
 async fn add_catalog(hosts: &Hosts<'_>, all: &mut BTreeMap<String, Facts>) -> Result<(), Failure> {
     let cluster = &hosts.blueprint.cluster;
+    let has_omitted = !omitted_libraries(cluster, all).is_empty();
     for remote in hosts.remotes.iter().filter(|_| manages_sql_objects(cluster)) {
         if let Some(facts) = all.get_mut(&remote.name()).filter(|facts| facts.is_primary() && !facts.roles.is_empty()) {
-            facts.catalog = Some(Box::pin(catalog::read(remote, &Psql::member(cluster), &cluster.databases)).await?);
+            let psql = Psql::member(cluster);
+            let mut catalog = Box::pin(catalog::read(remote, &psql, &cluster.databases)).await?;
+            if has_omitted && catalog.databases.iter().all(|(name, it)| it.allows_connections || name == "template0") {
+                let (step, sql) = ("read the extensions", "SELECT to_json(extname) FROM pg_extension;");
+                let names: Vec<String> = psql.each_database().rows(remote, step, sql).await?;
+                catalog.created_extensions = Some(names.into_iter().collect());
+            }
+            facts.catalog = Some(catalog);
         }
     }
     Ok(())

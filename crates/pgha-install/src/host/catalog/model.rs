@@ -19,6 +19,9 @@ pub struct Catalog {
     pub databases: BTreeMap<String, DatabaseFact>,
     /// The extensions whose files are installed.
     pub available_extensions: BTreeSet<String>,
+    /// The extensions of all databases, if a library depends on that and every database has answered.
+    #[serde(skip)]
+    pub created_extensions: Option<BTreeSet<String>>,
 }
 
 /// A role.

@@ -175,10 +175,8 @@ mod tests {
     }
 
     #[test]
-    fn a_delay_of_all_members_and_one_beyond_the_retention_get_remarks() {
+    fn a_delay_beyond_the_retention_gets_a_remark() {
         let remarks = |keys| parse("", keys).unwrap().remarks.concat();
-        assert!(remarks("[postgres.parameters]\nrecovery_min_apply_delay = '1h'").contains("every standby is delayed"));
-        assert!(!remarks("[postgres.parameters]\nrecovery_min_apply_delay = '0s'").contains("delayed"));
         assert!(
             remarks("delay = '3d'\n[archive]\nkind = 'pgbackrest'\nkeep_days = 3")
                 .contains("may expire WAL within the delay of 3d")

@@ -118,6 +118,16 @@ mod tests {
     }
 
     #[test]
+    fn tags_without_effect_are_refused() {
+        for (roles, tags) in
+            [("'haproxy'", "nofailover = true"), ("'postgres'", "nostream = true\nreplicatefrom = 'a'")]
+        {
+            let error = parse(roles, &format!("[hosts.tags]\n{tags}")).unwrap_err();
+            assert!(error.contains("would have no effect") && error.contains("t:6:"), "{error}");
+        }
+    }
+
+    #[test]
     fn errors_name_their_cause_and_place() {
         for (roles, parameters, cause) in [
             ("'postgres'", "Max_Connections = 500", "equal on all members"),

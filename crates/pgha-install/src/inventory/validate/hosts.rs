@@ -123,6 +123,18 @@ fn tags(inventory: &Inventory, problems: &mut Problems) {
             let title = format!("host `{}` cannot have the tag `{tag}`", section.name.get_ref());
             problems.at(section.name.span(), title, "tags of this host", why);
         }
+        let tags = &section.tags;
+        let why = if tags.nostream && tags.replicatefrom.is_some() {
+            "with nostream it streams from no member: remove nostream or replicatefrom"
+        } else if (tags.nofailover || tags.nosync || tags.noloadbalance || tags.nostream)
+            && !section.has(Role::Postgres)
+        {
+            "only a member has them: move them to a host with the role postgres"
+        } else {
+            continue;
+        };
+        let title = format!("the tags of host `{}` would have no effect", section.name.get_ref());
+        problems.at(section.name.span(), title, "tags of this host", why);
     }
 }
 

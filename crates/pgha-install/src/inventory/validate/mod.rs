@@ -70,6 +70,7 @@ pub(super) fn validate(inventory: &Inventory, text: &str, ssh_config: Lookup<'_>
     let mut locales = postgres::locales(&inventory.postgres, &mut problems);
     let roles = sql::roles(inventory, version, &mut remarks, &mut problems);
     let databases = sql::databases(inventory, version, &mut problems);
+    sql::check_effect(inventory, &mut problems);
     add_locales(&mut locales, &databases);
     let standby_cluster = standby_cluster::standby_cluster(inventory, &databases, &mut problems);
     let adopt = adoption::adoption(inventory, &hosts, ssh_config, &mut problems);

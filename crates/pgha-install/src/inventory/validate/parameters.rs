@@ -1,8 +1,7 @@
 //! Table `[postgres.parameters]`: the settings of `postgresql.conf`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use pgha_core::postgres::parameters::risks::cluster_wide_risk;
 use pgha_core::postgres::parameters::start::{UnknownHost, misfits};
 use pgha_core::postgres::parameters::{Catalog, Checked, Refusal, owned};
 use pgha_core::postgres::version::PgVersion;
@@ -41,7 +40,7 @@ pub(super) fn checked(
     problems: &mut Problems,
 ) -> BTreeMap<String, String> {
     let catalog = Catalog::built_in(version);
-    let mut parameters = BTreeMap::new();
+    let (mut parameters, mut seen) = (BTreeMap::new(), BTreeSet::new());
     for (name, value) in table.entries {
         let key = format!("{}.{}", table.key, name.get_ref());
         let text = match value.get_ref() {
@@ -69,9 +68,10 @@ pub(super) fn checked(
             continue;
         }
         match catalog.check(name.get_ref(), &text) {
-            Ok(Checked::Known(value)) => {
-                let risk = cluster_wide_risk(&name.get_ref().to_ascii_lowercase(), &value);
-                remarks.extend(risk.map(|why| format!("{key}: {why}")));
+            Ok(Checked::Known(_)) => {
+                if let Some(why) = catalog.breakage(name.get_ref(), &text) {
+                    problems.at(value.span(), format!("{key} cannot have this value"), "this value", why);
+                }
             }
             Ok(Checked::Placeholder) => remarks.push(format!(
                 "{key} is not a parameter of PostgreSQL {version} or its bundled modules; it has no effect unless an extension defines it"
@@ -86,6 +86,10 @@ pub(super) fn checked(
                 problems.at(span, format!("invalid setting {key}"), label, why.to_string());
                 continue;
             }
+        }
+        if !seen.insert(name.get_ref().to_ascii_lowercase()) {
+            let help = "names of parameters are case-insensitive";
+            problems.at(name.span(), format!("{key} is set twice"), "this setting", help);
         }
         parameters.insert(name.get_ref().clone(), text);
     }

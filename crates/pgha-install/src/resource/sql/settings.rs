@@ -18,12 +18,20 @@ pub(super) fn compare(
     for (parameter, value) in desired {
         let before = actual.and_then(|it| it.get(parameter)).map(|text| Setting::parse(parameter, text));
         let summary = format!("set {} = {value} for {kind} {}", Name(parameter), Name(name));
+        let unloaded = match (&before, value) {
+            (Some(Setting::List(old)), Setting::List(new)) if parameter.ends_with("_preload_libraries") => {
+                old.iter().find(|library| !new.contains(library)).map(|library| Name(library).to_string())
+            }
+            _ => None,
+        };
         let (change, summary) = match before {
             Some(before) if before == *value => continue,
             Some(before) => (ChangeKind::Update, format!("{summary} (was {before})")),
             None => (ChangeKind::Create, summary),
         };
-        difference.add(change, summary, statement(&format!("ALTER {kind} {}", identifier(name)), parameter, value));
+        let sql = statement(&format!("ALTER {kind} {}", identifier(name)), parameter, value);
+        difference.add(change, summary, sql).danger =
+            unloaded.map(|library| format!("the sessions of {kind} {} will no longer load {library}", Name(name)));
     }
 }
 

@@ -15,10 +15,9 @@ use crate::inventory::model::Cluster;
 
 type Parameters = BTreeMap<String, String>;
 
-/// The parameters of a new cluster. One that the inventory sets has the inventory's value, which members run with anyway.
-pub(crate) fn initial(inventory: &Parameters) -> Parameters {
-    let value = |name, default: &str| given(inventory, name).unwrap_or(default).to_owned();
-    defaults::stored().map(|(name, default)| (name.to_owned(), value(name, default))).collect()
+/// The parameters of a new cluster. They have none of the inventory's values, which would outlast their removal from it.
+pub(crate) fn initial() -> Parameters {
+    defaults::stored().map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
 /// The parameters that an earlier version gave a new cluster, without its former defaults. The agent falls back on them if

@@ -54,7 +54,7 @@ pub(super) fn demand(cluster: &Cluster, pooler: &Pooler, max_connections: u32, d
 
 /// The inventory's value, which takes precedence, or that of the cluster settings, which a new cluster has yet to store.
 pub(super) fn max_connections(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> u32 {
-    let initial = defaults::initial(&cluster.parameters);
+    let initial = defaults::initial();
     let stored =
         all.values().find_map(|facts| facts.settings.as_ref()).map_or(&initial, |it| &it.settings().parameters);
     let value = cluster.parameters.iter().chain(stored).find(|(name, _)| name.eq_ignore_ascii_case("max_connections"));

@@ -17,7 +17,7 @@ use super::in_place;
 use super::installed::{installed_config, installed_configs};
 use super::names::{AGENT_CERTIFICATE, EXTERNAL_CA_FILE, ZOOKEEPER_CLIENT_CERTIFICATE};
 use super::tls::{TlsFiles, accepts_plaintext, agent_files, postgres_files};
-use super::{hba, memory};
+use super::{hba, libraries, memory};
 use crate::inventory::model::{Archive, Cluster, REST_PORT, ZOOKEEPER_PORT, ZOOKEEPER_TLS_PORT};
 use crate::inventory::schedule::longest_interval;
 use crate::inventory::{LegacyAccess, Role, Synchronous};
@@ -300,13 +300,14 @@ fn bootstrap(context: &HostContext<'_>) -> Bootstrap {
         synchronous_strict: synchronous == Synchronous::Strict || strict::is_initial(cluster),
         strict_by_default: strict::is_initial(cluster),
         failsafe: cluster.failsafe.unwrap_or(true),
-        parameters: settings(defaults::initial(&cluster.parameters)),
+        parameters: settings(defaults::initial()),
     }
 }
 
 /// The parameters that apply unless the cluster settings or the inventory have them.
 fn host_defaults(context: &HostContext<'_>) -> BTreeMap<String, String> {
     let mut parameters = memory::settings(context.facts);
+    parameters.extend(libraries::settings(context.cluster, context.all));
     if context.cluster.pooler.is_some() {
         // PgBouncer replaces the server connection of a client that has gone, and does not cancel its statement.
         parameters.insert("client_connection_check_interval".to_owned(), "2s".to_owned());

@@ -150,6 +150,7 @@ impl Preflight for Postgres {
         }
         if host.has(Role::Postgres) {
             hooks::probe(cluster, probes);
+            preflight::effect::probe(cluster, probes);
             probes.read(super::names::POSTGRES_ENVIRONMENT);
             if cluster.authentication.client_crl.is_some() {
                 probes.read(client_ca::SSL_CRL_FILE);

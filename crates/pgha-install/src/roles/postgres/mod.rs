@@ -10,6 +10,8 @@ mod hooks;
 mod in_place;
 pub(super) mod installed;
 pub(super) mod installed_version;
+mod levels;
+pub(super) mod libraries;
 mod memory;
 pub(crate) mod names;
 mod packages;

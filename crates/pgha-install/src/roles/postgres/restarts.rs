@@ -9,7 +9,7 @@ use pgha_preload::environment::{PARAMETER, REVISION, STARTED_WITH};
 
 use super::installed::installed_config;
 use super::names::{POSTGRES_ENVIRONMENT, POSTGRES_UNIT};
-use super::{agent_config, upgrade_state};
+use super::{agent_config, levels, libraries, upgrade_state};
 use crate::host::content::Content;
 use crate::host::facts::Facts;
 use crate::inventory::Role;
@@ -36,18 +36,32 @@ pub(super) fn awaiting_restart(context: &HostContext<'_>) -> Result<Vec<String>,
     else {
         return Ok(Vec::new());
     };
+    let stored = levels::stored(context.all);
     let settings = |config: Config| {
-        let mut settings = config.postgres.defaults;
-        settings.extend(config.postgres.parameters);
+        let mut settings = levels::effective(&config.postgres, &stored);
         settings.insert("listen_addresses".to_owned(), config.postgres.listen);
         settings
     };
     let (before, after) = (settings(before), settings(after));
     let catalog = Catalog::built_in(context.cluster.version);
     let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
-    let differs = |name: &&String| before.get(*name) != after.get(*name) && catalog.awaits_restart(name);
+    let is_of_start = |name: &str| catalog.awaits_restart(name) || libraries::awaits_restart(name);
+    let differs = |name: &&String| before.get(*name) != after.get(*name) && is_of_start(name);
     let library = lacks_library(context).then(|| PARAMETER.to_string_lossy().into_owned());
     Ok(names.into_iter().filter(differs).cloned().chain(library).collect())
+}
+
+/// What the run does to the members' parameters besides setting them, as clauses that each begin with a semicolon.
+pub(super) fn side_effects(context: &HostContext<'_>) -> Result<String, RenderError> {
+    let (stored, mut effects) = (levels::stored(context.all), BTreeSet::new());
+    for host in context.cluster.members() {
+        let Some(facts) = context.all.get(host.name.as_str()) else { continue };
+        let after = Config::parse(&agent_config::render(&HostContext { host, facts, ..*context })?);
+        if let (Some(before), Ok(after)) = (installed_config(facts), after) {
+            effects.extend(levels::side_effects(&before.postgres, &after.postgres, &stored));
+        }
+    }
+    Ok(effects.iter().map(|effect| format!("; {effect}")).collect())
 }
 
 /// Whether PostgreSQL was started without this version's server library. During a pause or a major upgrade, restarts stay pending.

@@ -9,7 +9,7 @@ use super::names::{
     AGENT_BINARY, AGENT_CERTIFICATE, AGENT_UNIT, CONFIG, GUARD_BINARY, GUARD_UNIT, POSTGRES_HOME, POSTGRES_UNIT,
     REHEARSAL_UNIT, SECRETS, ZOOKEEPER_CLIENT_CERTIFICATE,
 };
-use super::restarts::{FIXED, awaiting_restart, fixed_part, lacks_library};
+use super::restarts::{FIXED, awaiting_restart, fixed_part, lacks_library, side_effects};
 use super::tls::{TlsFiles, agent_files, postgres_files};
 use super::{agent_config, hba, in_place, upgrade_state};
 use crate::host::scripts::EMPTY_ARCHIVE;
@@ -106,7 +106,8 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
                 waiting.join(", ")
             )
         };
-        unit = unit.restart_impact(format!("it is the primary: {how}{}", hba::changes(context)));
+        unit =
+            unit.restart_impact(format!("it is the primary: {how}{}{}", hba::changes(context), side_effects(context)?));
     }
     if context.facts.is_standby_leader() && !awaiting_restart(context)?.is_empty() {
         unit = unit.restart_impact("PostgreSQL is restarted on every member, which closes its read-only sessions");

@@ -97,10 +97,7 @@ fn install(site: &Site<'_>) -> Result<String> {
 /// One run installs the package of pgaudit, preloads it, and creates the extension.
 fn declare(site: &Site<'_>) -> Result<String> {
     let packages = &site.text().parse::<Table>()?["postgres"]["packages"];
-    let preload = "shared_preload_libraries = 'pg_stat_statements,pgaudit'";
-    site.extend(&format!(
-        "{ROLES}[postgres]\npackages = {packages}\n[postgres.parameters]\n{preload}\nlog_statement = 'ddl'"
-    ))?;
+    site.extend(&format!("{ROLES}[postgres]\npackages = {packages}\n[postgres.parameters]\nlog_statement = 'ddl'"))?;
     let before = fs::read(site.secrets())?;
     let plan = run(site, "--plan")?;
     for line in

@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use pgha_core::postgres::parameters::Catalog;
+use pgha_core::postgres::parameters::start::{Host as _, LIBRARIES, libraries};
+use pgha_core::postgres::parameters::{Catalog, preload};
 use pgha_core::wire::{ClusterConfig, Refused};
 
+use super::host::ThisHost;
 use super::member::asked;
 use super::validated::Settings;
 use super::validator::{Reader, Validator};
@@ -35,6 +37,9 @@ pub(crate) fn newly_refused(context: &Context, before: &ClusterConfig, after: &C
     let too_low =
         |(name, value): (&String, &String)| Some(Refused::parameter(name, &bounds.refuse_for_needs(name, value)?));
     new.extend(changed.iter().filter_map(too_low));
+    if !asked(context, after).contains_key("dynamic_library_path") {
+        new.extend(changed.iter().filter_map(|(name, value)| blocks_logins(context, name, value)));
+    }
     let by_program = validator.refused(&changed, Reader::Running);
     new.extend(by_program.iter().map(|(name, why)| Refused::parameter(name, why)));
     let mut settled = |cluster: &Settings| {
@@ -51,6 +56,15 @@ pub(crate) fn newly_refused(context: &Context, before: &ClusterConfig, after: &C
     }
     new.extend(misfits.iter().map(|misfit| Refused::parameter(&misfit.name, &misfit.refusal)));
     new
+}
+
+/// PostgreSQL starts without a library that each session loads, and then no client can log in.
+fn blocks_logins(context: &Context, name: &str, value: &str) -> Option<Refused> {
+    let parameter = preload::PARAMETERS.into_iter().find(|it| *it != LIBRARIES && it.eq_ignore_ascii_case(name))?;
+    let mut files = libraries(value).into_iter().map(|library| preload::file(parameter, &library));
+    let missing = files.find(|file| !ThisHost(&context.config).has_library(file))?;
+    let why = format!("library `{missing}` is not installed on this host, so no client could log in");
+    Some(Refused::parameter(name, &why))
 }
 
 /// The declared and the existing logical slots for which `wal_level` would be too low.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use pgha_core::diagnostics::finding::Place;
+use pgha_core::postgres::parameters::preload;
 
 use super::validated::{Settings, SkippedSetting, ValidatedSettings};
 use super::validator::{Reader, Validator};
@@ -31,7 +32,7 @@ fn validate_with(
     let mut validator = Validator::new(context);
     let (mut validated, mut places) = (ValidatedSettings::default(), BTreeMap::new());
     let (own, tls) = (context.reloadable.current(), of_tls(context));
-    // Later entries override earlier ones.
+    // Later entries override earlier ones, or add to their libraries.
     for (place, settings) in [
         (Place::Member, &own.settings.defaults),
         (Place::Cluster, cluster),
@@ -45,7 +46,7 @@ fn validate_with(
                 validated.left_out.push(SkippedSetting { place, name: lower, why: why.clone() });
                 continue;
             }
-            validated.settings.insert(lower.clone(), value.clone());
+            preload::apply(&mut validated.settings, name, value);
             places.insert(lower, place);
         }
     }
@@ -63,8 +64,7 @@ fn validate_with(
 pub(super) fn asked(context: &Context, cluster: &Settings) -> Settings {
     let current = context.reloadable.current();
     let tls = of_tls(context);
-    let all = current.settings.defaults.iter().chain(cluster).chain(&current.settings.parameters).chain(&tls);
-    all.map(|(name, value)| (name.to_ascii_lowercase(), value.clone())).collect()
+    preload::layered(current.settings.defaults.iter().chain(cluster).chain(&current.settings.parameters).chain(&tls))
 }
 
 /// The TLS settings, on which the other members rely. They are validated like all others, because a server without TLS

@@ -16,6 +16,7 @@ use super::member::{left_out, validate};
 use super::validated::Settings;
 use super::validator::Reader;
 use crate::context::Context;
+use crate::postgres::config::auto_conf;
 use crate::postgres::config::bounds::Bounds;
 
 #[test]
@@ -111,6 +112,10 @@ fn what_a_start_would_fail_with_is_refused_by_name() {
             "shared_preload_libraries: PostgreSQL reports: could",
         ),
         (json!({"shared_preload_libraries": "bitcode"}), "shared_preload_libraries: library `bitcode`"),
+        (json!({"session_preload_libraries": "auto_explain", "default_transaction_isolation": "repeatable read"}), ""),
+        (json!({"session_preload_libraries": "nope"}), "session_preload_libraries: library `nope`"),
+        (json!({"local_preload_libraries": "auto_explain"}), "local_preload_libraries: library `plugins/auto_explain`"),
+        (json!({"default_transaction_isolation": "SERIALIZABLE"}), "default_transaction_isolation: a standby cannot"),
     ] {
         let mut parameters = parameters;
         parameters["shared_buffers"] = json!("7TB");
@@ -124,6 +129,23 @@ fn what_a_start_would_fail_with_is_refused_by_name() {
         said[0].to_string().starts_with("postgresql.parameters.shared_buffers: PostgreSQL would need 7"),
         "{said:?}"
     );
+}
+
+#[test]
+fn the_libraries_of_all_levels_are_preloaded() {
+    let dir = tempfile::tempdir().unwrap();
+    let Some(Context { mut config, .. }) = stopped(dir.path()) else { return };
+    config.postgres.defaults = settings(&[(LIBRARIES, "pg_stat_statements")]);
+    config.postgres.parameters = settings(&[(LIBRARIES, "auto_explain")]);
+    let context = Context::open(config, &dir.path().join("agent.toml")).unwrap();
+    let (data, bounds) = (&context.config.postgres.data_dir, Bounds::default());
+    let validated = validate(&context, &settings(&[(LIBRARIES, "passwordcheck")]), &bounds, Reader::NextStart);
+    assert_eq!(validated.settings[LIBRARIES], "pg_stat_statements,passwordcheck,auto_explain");
+
+    std::fs::write(data.join(auto_conf::FILE), format!("{LIBRARIES} = 'pg_prewarm'\n")).unwrap();
+    context.conf.write_settings(&validated, &bounds).unwrap();
+    assert_eq!(auto_conf::read(data).unwrap()[LIBRARIES], "pg_stat_statements,passwordcheck,auto_explain,pg_prewarm");
+    assert!(!context.conf.write_settings(&validated, &bounds).unwrap());
 }
 
 #[test]

@@ -44,7 +44,10 @@ pub(super) fn translate(primary: &ServerFacts, version: PgVersion, notes: &mut N
             Some(_) if OF_ONE_HOST.contains(&name.as_str()) => omit(name, "it is specific to one host"),
             Some(value) if !name.is_ascii() || value.contains('\n') => omit(name, "the inventory cannot express it"),
             Some(value) => match catalog.check(name, value) {
-                Ok(_) => _ = kept.insert(name.clone(), value.clone()),
+                Ok(_) => match catalog.breakage(name, value) {
+                    Some(why) => omit(name, why),
+                    None => _ = kept.insert(name.clone(), value.clone()),
+                },
                 Err(why) => omit(name, &why.to_string()),
             },
         }

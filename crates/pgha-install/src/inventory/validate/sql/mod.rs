@@ -2,6 +2,7 @@
 
 mod contents;
 mod databases;
+mod effect;
 mod locale;
 mod memberships;
 mod names;
@@ -12,4 +13,5 @@ mod settings;
 mod tests;
 
 pub(super) use databases::databases;
+pub(super) use effect::check_effect;
 pub(super) use roles::roles;

@@ -40,13 +40,18 @@ pub(super) fn settings(
                     scope.require_declared(role, value.span(), problems);
                 }
             }
-            (_, Ok(_)) if catalog.awaits_restart(&name) => {
+            (_, Ok(_)) if catalog.is_server_wide(&name) => {
                 problems.at(
                     key.span(),
                     title,
                     "this setting",
                     "it applies to the whole server: move it to [postgres.parameters]",
                 );
+            }
+            (Setting::Text(text), Ok(_)) => {
+                if let Some(why) = catalog.breakage(&name, text) {
+                    problems.at(value.span(), title, "this value", why);
+                }
             }
             (_, Ok(_)) => {}
             // It resembles no known name, so a newer minor release may have it.

@@ -3,6 +3,7 @@
 mod adoption;
 mod delay;
 mod directories;
+pub(super) mod effect;
 mod identity;
 mod logins;
 mod membership;
@@ -25,6 +26,7 @@ pub(super) fn check_host(blueprint: &Blueprint, host: &Host, facts: &Facts, find
     architecture::check(host, facts, &blueprint.programs, findings);
     watchdog::check(&blueprint.cluster, host, facts, findings);
     parameters::check(&blueprint.cluster, host, facts, findings);
+    effect::check_host(&blueprint.cluster, host, facts, findings);
     delay::check(host, facts, findings);
     identity::check(blueprint, host, facts, findings);
 }
@@ -37,6 +39,7 @@ pub(super) fn check_cluster(blueprint: &Blueprint, all: &BTreeMap<String, Facts>
         sites::check(blueprint, all, findings);
     }
     upgrade::check(blueprint, &reachable, findings);
+    effect::check_cluster(&blueprint.cluster, all, findings);
     logins::check(&blueprint.cluster, all, findings);
     membership::check_roles(&reachable, findings);
     membership::check_leaving(blueprint, all, findings);
