@@ -17,6 +17,7 @@ pub(crate) mod logins;
 pub(crate) mod measurements;
 pub(crate) mod newest_restore_test;
 mod pooler_defaults;
+mod pooler_sizes;
 mod poolers;
 pub(crate) mod readiness;
 pub(crate) mod registry;

@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 
 use crate::config::reloadable::LoadedConfig;
 use crate::context::Context;
-use crate::pooler::{Console, DrainService, Logins, share_connections};
+use crate::pooler::{Console, DrainService, Logins};
 use crate::postgres::client::error::QueryError;
 
 /// Between two checks. No drain keeps the lifetime at 0 for this long.
@@ -129,7 +129,7 @@ impl Endpoint {
     }
 }
 
-/// Checks that clients can log in and get a server connection, and makes room for a role that gets none.
+/// Checks that clients can log in and get a server connection.
 async fn check_clients(console: &mut Console, balancer: &NodeName) -> Result<Option<Finding>, QueryError> {
     let pools = console.pools().await?;
     // The installer may not have created the lookup role yet. After a failed probe, PgBouncer would refuse the first client.
@@ -137,9 +137,6 @@ async fn check_clients(console: &mut Console, balancer: &NodeName) -> Result<Opt
         return Ok(None);
     }
     let (balancer, address) = (balancer.clone(), console.address.clone());
-    if let Err(error) = Box::pin(share_connections(console, &pools)).await {
-        tracing::warn!(address, %error, "cannot share a pooler's connections among its roles");
-    }
     if let Err(error) = console.probe_login().await {
         return Ok(Some(Finding::PoolerLoginsFail { balancer, address, why: error.to_string() }));
     }

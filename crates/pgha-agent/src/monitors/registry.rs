@@ -20,6 +20,7 @@ use super::failovers::FailoverWatch;
 use super::fitness::ports::PortWatch;
 use super::logins::Logins;
 use super::pooler_defaults::DefaultsWatch;
+use super::pooler_sizes::SizeWatch;
 use super::poolers::PoolerWatch;
 use super::readiness::Readiness;
 use super::replication::LogWatcher;
@@ -50,6 +51,7 @@ pub(crate) struct Monitors {
     databases: Databases,
     failovers: FailoverWatch,
     pooler_defaults: DefaultsWatch,
+    pooler_sizes: SizeWatch,
     poolers: PoolerWatch,
     readiness: Readiness,
     restore_tests: RestoreTests,
@@ -84,6 +86,7 @@ impl Monitors {
             databases: Databases::default(),
             failovers: FailoverWatch::default(),
             pooler_defaults: DefaultsWatch::default(),
+            pooler_sizes: SizeWatch::default(),
             poolers: PoolerWatch::default(),
             readiness: Readiness::start(context)?,
             restore_tests: RestoreTests::default(),
@@ -118,6 +121,7 @@ impl Monitors {
         found.extend(self.databases.poll(context, observation));
         found.extend(context.hooks.findings());
         self.pooler_defaults.poll(context, observation, has_lease);
+        self.pooler_sizes.poll(context, has_lease);
         found.extend(self.poolers.poll(context, observation, has_lease));
         found.extend(self.restore_tests.poll(context, observation, documents));
         found.extend(self.slot_consumers.poll(context, observation, heartbeat, config));

@@ -53,6 +53,8 @@ pub(crate) struct PoolStatus {
     pub(crate) user: String,
     /// Server connections that serve a client, or are being reset.
     pub(super) busy: i64,
+    /// All its server connections, in any state.
+    pub(super) held: i64,
     /// Clients that wait for a server connection.
     pub(super) waiting: i64,
     /// In seconds. It stays 0 for a client that waits in its login.
@@ -126,10 +128,12 @@ impl Console {
         let mut pools = Vec::new();
         for row in self.run("SHOW POOLS").await? {
             let number = |column: &'static str| row.try_get::<i64>(column);
+            let busy = number("sv_active")? + number("sv_tested")?;
             pools.push(PoolStatus {
                 database: row.try_get("database")?,
                 user: row.try_get("user")?,
-                busy: number("sv_active")? + number("sv_tested")?,
+                busy,
+                held: busy + number("sv_idle")? + number("sv_used")? + number("sv_login")?,
                 waiting: number("cl_waiting")?,
                 longest_wait: number("maxwait")?,
                 is_logging_in: number("sv_login")? > 0,

@@ -11,11 +11,12 @@ mod fair_share;
 mod refresh;
 mod restart;
 mod sessions;
+mod sizing;
 
 pub(crate) use console::{Console, ReconnectError};
 pub(crate) use defaults::{DefaultsReader, SessionDefaults};
 pub(crate) use drain::{CalledOff, PoolerDrain};
 pub(crate) use drain_service::{DrainService, Logins};
-pub(crate) use fair_share::share_connections;
 pub(crate) use refresh::Refresher;
 pub(crate) use restart::restart_all;
+pub(crate) use sizing::Sizer;

@@ -299,7 +299,30 @@ async fn a_starved_role_is_reported_and_gets_a_released_connection() {
     }
     tokio::time::timeout(SOON, starved).await.expect("the role still starves").unwrap().unwrap();
     drop(queued);
-    balancer.await_row("SHOW CONFIG", &[("key", "default_pool_size"), ("value", "20")], true).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_busy_role_gets_most_connections_and_leaves_some_to_the_others() {
+    if !balancer::is_possible() {
+        return;
+    }
+    let (mut world, balancer, primary, _) = pooled_cluster().await;
+    let mut busy = JoinSet::new();
+    // More than `max_connections`, which is 40.
+    for _ in 0..50 {
+        let client = application(balancer.write_port).await;
+        busy.spawn(async move {
+            client.batch_execute("BEGIN").await.unwrap();
+            client
+        });
+    }
+    let has_grown = "SELECT (count(*) BETWEEN 18 AND 30)::text FROM pg_stat_activity WHERE usename = 'app'";
+    await_answer(&mut world, &primary, has_grown, "true").await;
+    let other = connect(balancer.write_port, "lookup", "template1").await.unwrap();
+    other.batch_execute("SELECT 1").await.unwrap();
+    await_answer(&mut world, &primary, has_grown, "true").await;
+    drop(busy);
+    balancer.await_row("SHOW CONFIG", &[("key", "default_pool_size"), ("value", "6")], true).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -21,11 +21,11 @@ pub struct PoolerSection {
     pub drain_timeout_ms: Option<Spanned<u64>>,
     /// Number of client connections that each pooled port of a balancer accepts.
     pub max_client_conn: Option<Spanned<u32>>,
-    /// Server connections per database on each balancer's `port`. Defaults to a share of `max_connections`.
+    /// The most server connections per database on each balancer's `port`. By default only `max_connections` limits them.
     pub pool_size: Option<Spanned<u32>>,
-    /// Server connections per database on each balancer's `read_port`. Defaults to a share of `max_connections`.
+    /// The same for each balancer's `read_port`.
     pub read_pool_size: Option<Spanned<u32>>,
-    /// Number of roles that can fill their pools in one database while others are still served.
+    /// Number of pools among which a pooler's share of `max_connections` is divided, until the pools grow on demand.
     pub busy_roles: Option<Spanned<u32>>,
     /// Databases whose clients keep a server connection until they disconnect.
     pub session_databases: Option<Vec<Spanned<String>>>,
@@ -56,7 +56,7 @@ pub struct Pooler {
     pub pool_size: Option<u32>,
     /// Server connections per database behind `read_port`, if the operator chose a number.
     pub read_pool_size: Option<u32>,
-    /// Number of roles that can fill their pools in one database while others are still served.
+    /// Number of pools among which a pooler's share of `max_connections` is divided, until the pools grow on demand.
     pub busy_roles: u32,
     /// Databases whose clients keep a server connection until they disconnect.
     pub session_databases: BTreeSet<String>,

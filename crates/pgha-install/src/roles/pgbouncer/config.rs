@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::lookup::{FUNCTION, login_role};
 use super::names::{AUTH_DATABASE, CA_FILE, CERTIFICATE_FILE, HBA_FILE, Instance, USERS_FILE};
-use super::sizes::{AUTH_CONNECTIONS, Sizes, max_connections};
+use super::sizes::{AUTH_CONNECTIONS, initial_pool_size, max_connections};
 use super::version::{Version, is_modern};
 use crate::credentials::secrets::{POOLER_AUTH, POOLER_CONSOLE, Secrets};
 use crate::inventory::model::{POOLER_RELAY_PORTS, POOLER_ROLE};
@@ -55,7 +55,6 @@ struct Values<'a> {
 
 pub(super) fn render(context: &HostContext<'_>, pooler: &Pooler, instance: Instance) -> Result<String, RenderError> {
     let (cluster, all) = (context.cluster, context.all);
-    let sizes = Sizes::of(cluster, pooler, instance, max_connections(cluster, all));
     let (tls, modern) = (postgres_tls(cluster, all), is_modern(context.facts));
     let (relay_port, lifetime) = match instance {
         Instance::Write => (POOLER_RELAY_PORTS.0, config::Pooler::WRITE_LIFETIME),
@@ -83,33 +82,27 @@ pub(super) fn render(context: &HostContext<'_>, pooler: &Pooler, instance: Insta
             && cluster.adoption_to_new_hosts().is_none()
             && all_have_certificates(cluster, all),
         max_client_conn: pooler.max_client_conn,
-        pool_size: sizes.pool,
+        pool_size: initial_pool_size(cluster, pooler, instance, max_connections(cluster, all)),
         size_entry: config::Pooler::SIZE_ENTRY,
         session_databases: &pooler.session_databases,
         server_lifetime: lifetime.as_secs(),
         server_connect_timeout: timeouts.pooled_wait + 10,
         timeouts,
-        settings: settings(pooler, instance, sizes, context, timeouts),
+        settings: settings(pooler, instance, context, timeouts),
     })
 }
 
 /// The lines for the settings that `pooler.parameters` can change.
-fn settings(
-    pooler: &Pooler,
-    instance: Instance,
-    sizes: Sizes,
-    context: &HostContext<'_>,
-    timeouts: ClientTimeouts,
-) -> Vec<String> {
+fn settings(pooler: &Pooler, instance: Instance, context: &HostContext<'_>, timeouts: ClientTimeouts) -> Vec<String> {
     let modern = is_modern(context.facts);
     // Without `auth_dbname`, lookups count against the client's database, and a busy pool must leave room for them.
-    let per_database = sizes.per_database + if modern { 0 } else { AUTH_CONNECTIONS };
+    let per_database =
+        instance.database_limit(pooler).map_or(0, |limit| limit + if modern { 0 } else { AUTH_CONNECTIONS });
     let defaults = [
         ("log_connections", 0),
         ("log_disconnections", 0),
         ("max_db_connections", per_database),
         ("max_prepared_statements", 200),
-        ("max_user_connections", sizes.per_user),
         // Returns the connections of a database that is no longer busy. An idle connection to a lost standby would hold
         // the next reader, so those go sooner.
         ("server_idle_timeout", if instance == Instance::Read { 3 } else { 60 }),

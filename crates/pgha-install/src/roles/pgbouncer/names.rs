@@ -56,6 +56,14 @@ impl Instance {
         format!("{DIRECTORY}/{}.ini", self.name())
     }
 
+    /// The most server connections to one database, if the operator has chosen a number.
+    pub(super) fn database_limit(self, pooler: &Pooler) -> Option<u32> {
+        match self {
+            Self::Write => pooler.pool_size,
+            Self::Read => pooler.read_pool_size,
+        }
+    }
+
     /// The port for its clients.
     pub(crate) fn port(self, pooler: &Pooler) -> u16 {
         match self {

@@ -1,19 +1,18 @@
-//! Checks of `[pooler]`: what the hosts' PgBouncer cannot do, and whether the pools fit into `max_connections`.
+//! Checks of `[pooler]`: what the hosts' PgBouncer cannot do.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use super::hba;
 use super::version::Version;
-use super::{hba, sizes};
 use crate::host::facts::Facts;
+use crate::inventory::Role;
 use crate::inventory::model::Cluster;
-use crate::inventory::{Pooler, Role};
 use crate::roles::addresses::Addresses;
 use crate::roles::descriptor::{Findings, Refusal};
 
-pub(super) fn check(cluster: &Cluster, pooler: &Pooler, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
+pub(super) fn check(cluster: &Cluster, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
     findings.remarks.extend(old_version(cluster, all));
     findings.remarks.extend(defects(cluster, all));
-    findings.remarks.extend(oversized_pools(cluster, pooler, all));
     let limits = hba::limits(Addresses { cluster, all });
     findings.remarks.extend(limits.stricter.iter().map(|limit| format!("postgres.hba: {limit}")));
     findings.refusals.extend(limits.weaker.iter().map(|limit| Refusal {
@@ -56,23 +55,4 @@ fn defects(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Vec<String> {
         ))
     };
     hosts.into_iter().filter_map(remark).collect()
-}
-
-/// PgBouncer limits connections per database and per user, but not in total.
-fn oversized_pools(cluster: &Cluster, pooler: &Pooler, all: &BTreeMap<String, Facts>) -> Option<String> {
-    if pooler.parameters.contains_key("max_db_connections") {
-        return None;
-    }
-    let existing = all.values().flat_map(|facts| &facts.databases).map(String::as_str);
-    let mut databases: BTreeSet<&str> = existing.chain(cluster.databases.iter().map(|it| it.name.as_str())).collect();
-    databases.retain(|name| !["postgres", "template0", "template1"].contains(name));
-    let available = sizes::max_connections(cluster, all);
-    let demand = sizes::demand(cluster, pooler, available, databases.len());
-    (demand > available).then(|| {
-        format!(
-            "with all databases busy, the poolers can open {demand} connections to one server, but max_connections is \
-             {available}: list the databases in [[databases]], lower pooler.pool_size and pooler.read_pool_size, or raise \
-             max_connections"
-        )
-    })
 }

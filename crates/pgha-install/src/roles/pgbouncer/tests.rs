@@ -6,7 +6,6 @@ use pgha_core::config::Config;
 
 use super::lookup::{self, LookupChange, login_role};
 use super::names::{HBA_FILE, Instance, PACKAGE, WRITE_UNIT};
-use super::sizes::{self, Sizes};
 use super::{hba, preflight};
 use crate::credentials::pki::Pki;
 use crate::credentials::secrets::{Renewal, Secrets};
@@ -78,7 +77,7 @@ fn files_with(blueprint: &Blueprint, host: usize, all: &BTreeMap<String, Facts>)
 
 fn findings(keys: &str, all: &BTreeMap<String, Facts>) -> Findings {
     let (cluster, mut findings) = (cluster(keys), Findings::default());
-    preflight::check(&cluster, cluster.pooler.as_ref().unwrap(), all, &mut findings);
+    preflight::check(&cluster, all, &mut findings);
     findings
 }
 
@@ -172,19 +171,13 @@ fn invalid_sections_are_refused() {
 }
 
 #[test]
-fn the_pools_of_all_balancers_fit_into_max_connections() {
-    let one = cluster("[pooler]");
-    let size = |instance| Sizes::of(&one, one.pooler.as_ref().unwrap(), instance, 100).per_database;
-    assert_eq!(Instance::ALL.map(size), [24, 12]);
-    let three = cluster("databases = [{ name = 'a' }, { name = 'b' }, { name = 'c' }]\n[pooler]");
-    for max_connections in 50..2000 {
-        let demand = sizes::demand(&three, three.pooler.as_ref().unwrap(), max_connections, 3);
-        assert!(demand + 10 <= max_connections, "{demand} of {max_connections}");
+fn only_the_inventory_limits_a_database_and_another_one_changes_no_size() {
+    let ini = |keys: &str| files(&blueprint(keys), 1, DEBIAN_13).remove(&Instance::Write.config_file()).unwrap();
+    for text in [ini("[pooler]"), ini("databases = [{ name = 'a' }, { name = 'b' }, { name = 'c' }]\n[pooler]")] {
+        assert!(text.contains("\ndefault_pool_size = 22\n") && text.contains("\nmax_db_connections = 0\n"), "{text}");
+        assert!(!text.contains("max_user_connections"), "{text}");
     }
-    let remarks = findings("[pooler]\npool_size = 90", &facts(DEBIAN_13)).remarks;
-    assert!(remarks[0].contains("can open 238 connections to one server, but max_connections is 200"), "{remarks:?}");
-    let raised = "[pooler]\npool_size = 90\n[postgres.parameters]\nmax_connections = 300";
-    assert_eq!(findings(raised, &facts(DEBIAN_13)).remarks, [""; 0]);
+    assert!(ini("[pooler]\npool_size = 90").contains("\nmax_db_connections = 90\n"));
 }
 
 #[test]
@@ -308,17 +301,6 @@ fn the_plan_names_defective_versions_and_balancers_get_the_repository() {
 }
 
 #[test]
-fn busy_roles_leave_connections_to_the_others() {
-    for roles in 1..5 {
-        let cluster = cluster(&format!("[pooler]\nbusy_roles = {roles}"));
-        for max_connections in 100..2000 {
-            let sizes = Sizes::of(&cluster, cluster.pooler.as_ref().unwrap(), Instance::Read, max_connections);
-            assert!(roles * sizes.pool < sizes.per_database, "{roles} roles: {sizes:?}");
-        }
-    }
-}
-
-#[test]
 fn session_state_is_reset_unless_that_breaks_prepared_statements() {
     let blueprint = blueprint("[pooler]");
     for (version, resets) in [(DEBIAN_12, 1), ("1.21.0-1", 0), (DEBIAN_13, 1)] {
@@ -362,11 +344,8 @@ fn only_the_listed_databases_get_session_pooling() {
 
 #[test]
 fn agents_can_read_the_configured_pool_size() {
-    let files = files(&blueprint("[pooler]\npool_size = 104"), 1, DEBIAN_12);
+    let files = files(&blueprint("[pooler]\npool_size = 16"), 1, DEBIAN_12);
     let ini = &files[&Instance::Write.config_file()];
-    assert!(ini.contains("\ndefault_pool_size = 45\n"), "{ini}");
-    assert!(
-        ini.lines().any(|line| line.starts_with("pgha_pooler_size = ") && line.ends_with(" pool_size=45")),
-        "{ini}"
-    );
+    assert!(ini.contains("\ndefault_pool_size = 7\n"), "{ini}");
+    assert!(ini.lines().any(|line| line.starts_with("pgha_pooler_size = ") && line.ends_with(" pool_size=7")), "{ini}");
 }

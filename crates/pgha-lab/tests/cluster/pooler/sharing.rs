@@ -16,8 +16,8 @@ use super::setup::{BILLING, MAIL, READ_PORT, STATEMENT, WIKI, WRITE_PORT, applic
 use super::switchover::switch;
 use crate::site::Site;
 
-/// The server connections of one role in one database, with one balancer and `max_connections = 100`.
-const POOL: usize = 22;
+/// More clients than the initial pool size with one balancer and `max_connections = 100`, which is 22.
+const POOL: usize = 30;
 
 pub(crate) fn session_state(site: &Site<'_>) -> Result<String> {
     let server = application(site, WRITE_PORT)?;
@@ -41,7 +41,7 @@ pub(crate) fn busy_roles(site: &Site<'_>) -> Result<String> {
     let (shop, clients) = (application(site, WRITE_PORT)?, format!("--client={POOL}"));
     let sleep = "SELECT pg_sleep(80);\n";
     let busy = [
-        pgbench(site, "busy-shop", &shop, sleep, &["--client=60"])?,
+        pgbench(site, "busy-shop", &shop, sleep, &[clients.as_str()])?,
         pgbench(site, "busy-billing", &login(site, BILLING)?, sleep, &[clients.as_str()])?,
     ];
     await_backends(site, "wait_event = 'PgSleep'", 2 * POOL)?;
