@@ -27,6 +27,11 @@ pub struct PoolerSection {
     pub read_pool_size: Option<Spanned<u32>>,
     /// Number of pools among which a pooler's share of `max_connections` is divided, until the pools grow on demand.
     pub busy_roles: Option<Spanned<u32>>,
+    /// The roles that may log in on the pooled ports.
+    pub roles: Option<Spanned<Vec<String>>>,
+    /// Allows transaction pooling for several roles with a PgBouncer in which one of them can run SQL as another.
+    #[serde(default)]
+    pub roles_trust_each_other: bool,
     /// Databases whose clients keep a server connection until they disconnect.
     pub session_databases: Option<Vec<Spanned<String>>>,
     /// Seconds after which pooled connections to an unreachable standby are closed, if another member can serve.
@@ -58,6 +63,10 @@ pub struct Pooler {
     pub read_pool_size: Option<u32>,
     /// Number of pools among which a pooler's share of `max_connections` is divided, until the pools grow on demand.
     pub busy_roles: u32,
+    /// The roles that may log in, if the operator has listed them.
+    pub roles: Option<BTreeSet<String>>,
+    /// Whether it is acceptable that one pooled role can run SQL as another.
+    pub roles_trust_each_other: bool,
     /// Databases whose clients keep a server connection until they disconnect.
     pub session_databases: BTreeSet<String>,
     /// Seconds after which pooled connections to an unreachable standby are closed, if another member can serve.

@@ -9,7 +9,8 @@ use crate::roles::{pgbouncer, postgres};
 pub(super) async fn verify_pooler(run: &Run<'_>, balancer: &Remote<'_>, primary: &Remote<'_>) -> Result<(), Failure> {
     let (cluster, secrets) = (&run.blueprint.cluster, &run.blueprint.secrets);
     let Some((pooler, database)) = cluster.pooler.as_ref().zip(cluster.databases.first()) else { return Ok(()) };
-    if !secrets.knows_password(&database.owner) {
+    if !secrets.knows_password(&database.owner) || pooler.roles.as_ref().is_some_and(|it| !it.contains(&database.owner))
+    {
         return Ok(());
     }
     let obstacle = postgres::hba::obstacle(cluster, run.facts, database);

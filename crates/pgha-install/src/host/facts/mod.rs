@@ -9,7 +9,9 @@ mod probes;
 mod sources;
 
 pub use gather::{FactsError, gather};
-pub use model::{ClockAhead, DataDir, DiskFact, Facts, FileFact, ListenerFact, PgbackrestVersions, UnitFact};
+pub use model::{
+    ClockAhead, DataDir, DiskFact, Facts, FileFact, ListenerFact, PgbackrestVersions, PgbouncerBuild, UnitFact,
+};
 pub use network::{Device, VirtualIpFacts};
 pub use probes::Probes;
 pub use sources::{RepositoryError, SourceQuery, Sources};

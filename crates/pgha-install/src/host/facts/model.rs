@@ -48,6 +48,8 @@ pub struct Facts {
     pub glibc: String,
     /// Versions of pgBackRest.
     pub pgbackrest: PgbackrestVersions,
+    /// What the version of PgBouncer's package does not tell.
+    pub pgbouncer: PgbouncerBuild,
     /// Parameters that the installed PostgreSQL does not know.
     pub unknown_parameters: BTreeSet<String>,
     /// Locales that exist.
@@ -126,6 +128,8 @@ pub struct Facts {
     pub settings: Option<ClusterConfig>,
     /// PostgreSQL roles, on the primary.
     pub roles: BTreeSet<String>,
+    /// Those that can log in with a password and are no superusers.
+    pub password_roles: BTreeSet<String>,
     /// Databases, on the primary.
     pub databases: BTreeSet<String>,
     /// The details of roles and databases, on the primary of a run that applies them.
@@ -165,6 +169,15 @@ impl Facts {
     pub fn runs(&self, unit: &str) -> bool {
         self.units.get(unit).is_some_and(|unit| matches!(unit.active.as_str(), "active" | "reloading"))
     }
+}
+
+/// The build of PgBouncer on a host.
+#[derive(Debug, Clone, Default)]
+pub struct PgbouncerBuild {
+    /// The vulnerabilities that the package's changelog names, and so has fixed.
+    pub changelog_cves: BTreeSet<String>,
+    /// Whether a process still runs the binary of a previous package.
+    pub runs_replaced_binary: bool,
 }
 
 /// Versions of pgBackRest on a host.

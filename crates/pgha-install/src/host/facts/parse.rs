@@ -60,6 +60,8 @@ impl Facts {
                     let version = |text: &str| text.strip_prefix("pgBackRest ").map(str::to_owned);
                     facts.pgbackrest = PgbackrestVersions { installed: version(installed), running: version(running) };
                 }
+                ["pooler_cve", name] => _ = facts.pgbouncer.changelog_cves.insert((*name).to_owned()),
+                ["pooler_replaced", _] => facts.pgbouncer.runs_replaced_binary = true,
                 ["virtual_ip", address] => facts.virtual_ip.configured = address.parse().ok(),
                 ["ipv6_name", name] => _ = facts.ipv6_names.insert((*name).to_owned()),
                 ["ipv6_source", address] => facts.ipv6_source = address.parse().ok(),
@@ -139,6 +141,7 @@ impl Facts {
                     facts.certified_until = Some(first.unwrap_or_else(|| (*end).to_owned()));
                 }
                 ["role", name] => _ = facts.roles.insert((*name).to_owned()),
+                ["password_role", name] => _ = facts.password_roles.insert((*name).to_owned()),
                 ["database", name] => _ = facts.databases.insert((*name).to_owned()),
                 ["pooler_lookup", name, works] => _ = facts.pooler_lookup.insert((*name).to_owned(), *works == "t"),
                 ["ssl", state] => facts.postgres_ssl = *state == "on",

@@ -60,6 +60,9 @@ if command -v pgbackrest >/dev/null; then
     say pgbackrest "$(pgbackrest version 2>/dev/null </dev/null)" \
         "$(runuser -u postgres -- "/proc/${server:-0}/exe" version 2>/dev/null </dev/null)"
 fi
+zgrep -oE 'CVE-[0-9]+-[0-9]+' /usr/share/doc/pgbouncer/changelog.Debian.gz 2>/dev/null </dev/null |
+    while read -r name; do say pooler_cve "$name"; done
+find /proc/[0-9]*/exe -lname '/usr/sbin/pgbouncer* (deleted)' -printf 'pooler_replaced\t%h\n' 2>/dev/null
 locale -a 2>/dev/null | while read -r name; do say locale "$name"; done
 for name in $parameters; do
     "$bin/postgres" -C "$name" -D / --config-file=/dev/null 2>&1 </dev/null |
@@ -175,6 +178,8 @@ export PGCONNECT_TIMEOUT=10
 [ -n "$port" ] && runuser -u postgres -- "$bin/psql" -XAtq -h /var/run/postgresql -p "$port" -d postgres \
     -c "select 'role', rolname from pg_roles where rolname !~ '[[:cntrl:]]'
         union all select 'database', datname from pg_database where datname !~ '[[:cntrl:]]'
+        union all select 'password_role', translate(rolname, E'\t\n\r', '???')::name from pg_authid
+            where rolcanlogin and not rolsuper and rolpassword is not null
         union all select 'ssl', current_setting('ssl')::name" \
     -F "$tab" 2>/dev/null
 query() {

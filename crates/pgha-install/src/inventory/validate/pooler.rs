@@ -75,6 +75,8 @@ pub(super) fn pooler(inventory: &Inventory, problems: &mut Problems) -> Option<P
         pool_size: count(section.pool_size.as_ref(), "pool_size", LARGEST_POOL_SIZE, problems),
         read_pool_size: count(section.read_pool_size.as_ref(), "read_pool_size", LARGEST_POOL_SIZE, problems),
         busy_roles: count(section.busy_roles.as_ref(), "busy_roles", LARGEST_POOL_SIZE, problems).unwrap_or(BUSY_ROLES),
+        roles: roles(section, problems),
+        roles_trust_each_other: section.roles_trust_each_other,
         session_databases: session_databases(section, problems),
         lost_standby_timeout: count(section.lost_standby_timeout.as_ref(), "lost_standby_timeout", 60, problems),
         parameters: parameters(section, problems),
@@ -88,6 +90,16 @@ fn drain_timeout(section: &PoolerSection, problems: &mut Problems) -> Option<Dur
         problems.at(given.span(), "pooler.drain_timeout_ms is out of range", "this time", help);
     }
     Some(Duration::from_millis(*given.get_ref()))
+}
+
+/// They need no entry in `[[roles]]`, because the key also serves roles that were created with SQL.
+fn roles(section: &PoolerSection, problems: &mut Problems) -> Option<BTreeSet<String>> {
+    let given = section.roles.as_ref()?;
+    let is_name = |name: &String| (1..=63).contains(&name.len()) && !name.contains('\0');
+    if given.get_ref().is_empty() || !given.get_ref().iter().all(is_name) {
+        problems.at(given.span(), "invalid pooler.roles", "this list", "expected one or more names of 1 to 63 bytes");
+    }
+    Some(given.get_ref().iter().cloned().collect())
 }
 
 fn session_databases(section: &PoolerSection, problems: &mut Problems) -> BTreeSet<String> {

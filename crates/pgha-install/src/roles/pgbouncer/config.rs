@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::lookup::{FUNCTION, login_role};
 use super::names::{AUTH_DATABASE, CA_FILE, CERTIFICATE_FILE, HBA_FILE, Instance, USERS_FILE};
+use super::pooling::Pooling;
 use super::sizes::{AUTH_CONNECTIONS, initial_pool_size, max_connections};
 use super::version::{Version, is_modern};
 use crate::credentials::secrets::{POOLER_AUTH, POOLER_CONSOLE, Secrets};
@@ -35,6 +36,9 @@ struct Values<'a> {
     auth_database: &'a str,
     auth_connections: u32,
     auth_function: &'a str,
+    auth_condition: String,
+    is_fixed: bool,
+    session_pooling: bool,
     console_user: &'a str,
     hba_file: &'a str,
     users_file: &'a str,
@@ -60,7 +64,7 @@ pub(super) fn render(context: &HostContext<'_>, pooler: &Pooler, instance: Insta
         Instance::Write => (POOLER_RELAY_PORTS.0, config::Pooler::WRITE_LIFETIME),
         Instance::Read => (POOLER_RELAY_PORTS.1, config::Pooler::READ_LIFETIME),
     };
-    let timeouts = ClientTimeouts::of(cluster);
+    let (timeouts, pooling) = (ClientTimeouts::of(cluster), Pooling::of(cluster, pooler, context.facts, all));
     PGBOUNCER_INI.render(&Values {
         instance: instance.name(),
         port: instance.port(pooler),
@@ -71,6 +75,9 @@ pub(super) fn render(context: &HostContext<'_>, pooler: &Pooler, instance: Insta
         auth_database: AUTH_DATABASE,
         auth_connections: AUTH_CONNECTIONS,
         auth_function: FUNCTION,
+        auth_condition: pooling.condition(),
+        is_fixed: pooling.is_fixed,
+        session_pooling: pooling.is_session,
         console_user: config::Pooler::CONSOLE_USER,
         hba_file: HBA_FILE,
         users_file: USERS_FILE,

@@ -105,8 +105,8 @@ impl Preflight for Pgbouncer {
     }
 
     fn check_cluster(&self, blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
-        if blueprint.cluster.pooler.is_some() {
-            preflight::check(&blueprint.cluster, all, findings);
+        if let Some(pooler) = &blueprint.cluster.pooler {
+            preflight::check(&blueprint.cluster, pooler, all, findings);
         }
     }
 }

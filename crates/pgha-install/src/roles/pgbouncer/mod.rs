@@ -5,6 +5,7 @@ mod descriptor;
 pub(crate) mod hba;
 pub(crate) mod lookup;
 pub(crate) mod names;
+mod pooling;
 mod preflight;
 mod resources;
 mod sizes;

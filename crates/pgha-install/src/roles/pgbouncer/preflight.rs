@@ -2,17 +2,22 @@
 
 use std::collections::BTreeMap;
 
-use super::hba;
+use super::pooling::{CVE, Pooling, REMEDY, list};
 use super::version::Version;
+use super::{hba, sizes};
 use crate::host::facts::Facts;
-use crate::inventory::Role;
 use crate::inventory::model::Cluster;
+use crate::inventory::{Pooler, Role};
 use crate::roles::addresses::Addresses;
 use crate::roles::descriptor::{Findings, Refusal};
 
-pub(super) fn check(cluster: &Cluster, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
+/// The connections of the primary's agent to each pooled port.
+const AGENT_SESSIONS: u32 = 3;
+
+pub(super) fn check(cluster: &Cluster, pooler: &Pooler, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
     findings.remarks.extend(old_version(cluster, all));
     findings.remarks.extend(defects(cluster, all));
+    check_pooling(cluster, pooler, all, findings);
     let limits = hba::limits(Addresses { cluster, all });
     findings.remarks.extend(limits.stricter.iter().map(|limit| format!("postgres.hba: {limit}")));
     findings.refusals.extend(limits.weaker.iter().map(|limit| Refusal {
@@ -20,6 +25,40 @@ pub(super) fn check(cluster: &Cluster, all: &BTreeMap<String, Facts>, findings: 
         what: format!("postgres.hba: {limit}"),
         help: "list the roles, databases and networks in the rule itself, or remove [pooler]".to_owned(),
     }));
+}
+
+/// Says how an affected build is restricted, and refuses session pooling if connected clients would get no server connection.
+fn check_pooling(cluster: &Cluster, pooler: &Pooler, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
+    let (mut hosts, mut clients) = (BTreeMap::<Pooling, Vec<&str>>::new(), 0);
+    for host in cluster.with(Role::Haproxy) {
+        let Some(facts) = all.get(host.name.as_str()) else { continue };
+        let pooling = Pooling::of(cluster, pooler, facts, all);
+        if pooling.ends_transaction_pooling(facts) {
+            for port in [pooler.port, pooler.read_port] {
+                let counts = facts.clients.iter().filter(|(key, _)| key.0 == port).map(|(_, count)| *count);
+                clients += counts.sum::<u32>().saturating_sub(AGENT_SESSIONS);
+            }
+        }
+        hosts.entry(pooling).or_default().push(host.name.as_str());
+    }
+    for (pooling, hosts) in hosts.iter().filter(|(it, _)| !it.is_fixed && !pooler.roles_trust_each_other) {
+        let effect = match &pooling.roles {
+            Some(only) if !pooling.is_session => format!("only {} can log in on the pooled ports", list(only)),
+            _ => format!("it uses session pooling. For transaction pooling, {REMEDY}"),
+        };
+        findings.remarks.push(format!("{}: PgBouncer lacks the fix for {CVE}, so {effect}", hosts.join(", ")));
+    }
+    let capacity = sizes::max_connections(cluster, all) / 4 * 3;
+    if clients > capacity {
+        findings.refusals.push(Refusal {
+            host: None,
+            what: format!(
+                "PgBouncer lacks the fix for {CVE} and would serve several roles with session pooling, which has room for \
+                 {capacity} of its {clients} clients"
+            ),
+            help: REMEDY.to_owned(),
+        });
+    }
 }
 
 fn old_version(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Option<String> {

@@ -2,6 +2,7 @@
 
 use super::lookup::login_role;
 use super::names::{CA_FILE, CERTIFICATE, CERTIFICATE_FILE, DIRECTORY, HBA_FILE, Instance, USER, USERS_FILE};
+use super::pooling::Pooling;
 use super::{config, hba};
 use crate::credentials::pki::Pair;
 use crate::inventory::Pooler;
@@ -34,13 +35,15 @@ pub(super) fn add(context: &HostContext<'_>, pooler: &Pooler, steps: &mut StepBu
     let reload = File::public(RELOAD_SCRIPT, include_str!("../../../../../units/lib/pgbouncer-reload"));
     steps.file(reload.owned(0o755, "root", "root"));
     steps.file(File::public(UNIT_FILE, include_str!("../../../../../units/systemd/system/pgha-pgbouncer@.service")));
+    let pooling = Pooling::of(context.cluster, pooler, context.facts, context.all);
+    let disturbance = pooling.disturbance(context.cluster, context.facts, context.all);
     for instance in Instance::ALL {
         let path = instance.config_file();
         let text = config::render(context, pooler, instance)?;
         // Only a modern version has this line.
         let tracked = text.lines().find_map(|line| line.strip_prefix("track_extra_parameters = "));
         let tracked = tracked.map(|names| names.replace(' ', ""));
-        steps.file(own(&path, text));
+        steps.file(own(&path, text).disturbs(disturbance.clone().filter(|_| instance == Instance::Write)));
         // A reload cannot change the sockets or the tracked parameters, and a process that predates its package's upgrade refuses
         // newer settings.
         let families = if context.listens_on_ipv6() { "-ipv6" } else { "" };

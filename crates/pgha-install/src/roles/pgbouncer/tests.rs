@@ -6,6 +6,7 @@ use pgha_core::config::Config;
 
 use super::lookup::{self, LookupChange, login_role};
 use super::names::{HBA_FILE, Instance, PACKAGE, WRITE_UNIT};
+use super::pooling::CVE;
 use super::{hba, preflight};
 use crate::credentials::pki::Pki;
 use crate::credentials::secrets::{Renewal, Secrets};
@@ -14,7 +15,7 @@ use crate::host::facts::{Facts, FileFact};
 use crate::host::operation::Operation;
 use crate::inventory;
 use crate::inventory::model::{Cluster, Leaving};
-use crate::resource::Preceding;
+use crate::resource::{Danger, Preceding};
 use crate::roles::addresses::Addresses;
 use crate::roles::binaries::Programs;
 use crate::roles::blueprint::Blueprint;
@@ -54,8 +55,16 @@ fn blueprint(keys: &str) -> Blueprint {
     }
 }
 
-/// New hosts, to which apt offers this version of PgBouncer.
+/// New hosts, to which apt offers this version of PgBouncer with a backport of the fix for [`CVE`].
 fn facts(version: &str) -> BTreeMap<String, Facts> {
+    let mut all = without_backport(version);
+    for facts in all.values_mut() {
+        facts.pgbouncer.changelog_cves.insert(CVE.to_owned());
+    }
+    all
+}
+
+fn without_backport(version: &str) -> BTreeMap<String, Facts> {
     let facts = Facts { candidates: [(PACKAGE.to_owned(), version.to_owned())].into(), ..Facts::default() };
     ["db", "lb1", "lb2"].map(|name| (name.to_owned(), facts.clone())).into()
 }
@@ -77,7 +86,7 @@ fn files_with(blueprint: &Blueprint, host: usize, all: &BTreeMap<String, Facts>)
 
 fn findings(keys: &str, all: &BTreeMap<String, Facts>) -> Findings {
     let (cluster, mut findings) = (cluster(keys), Findings::default());
-    preflight::check(&cluster, all, &mut findings);
+    preflight::check(&cluster, cluster.pooler.as_ref().unwrap(), all, &mut findings);
     findings
 }
 
@@ -153,6 +162,7 @@ fn invalid_sections_are_refused() {
     for (keys, error) in [
         ("[pooler]\nport = 5432", "two services use port 5432"),
         ("[pooler]\nread_port = 6434", "two services use port 6434"),
+        ("[pooler]\nroles = []", "invalid pooler.roles"),
         ("[pooler]\nbusy_roles = 0", "pooler.busy_roles is out of range"),
         ("[pooler]\nsession_databases = ['*']", "invalid name in pooler.session_databases"),
         ("[pooler]\nsession_databases = ['pgbouncer']", "invalid name in pooler.session_databases"),
@@ -348,4 +358,84 @@ fn agents_can_read_the_configured_pool_size() {
     let ini = &files[&Instance::Write.config_file()];
     assert!(ini.contains("\ndefault_pool_size = 7\n"), "{ini}");
     assert!(ini.lines().any(|line| line.starts_with("pgha_pooler_size = ") && line.ends_with(" pool_size=7")), "{ini}");
+}
+
+const TWO_ROLES: &str = "roles = [{ name = 'api' }]\n[pooler]\n";
+const ONLY_APP: &str = "transaction WHERE username IN (E'app')";
+
+/// The pool mode of both processes, and the condition of their password lookup.
+fn pooling(keys: &str, all: &BTreeMap<String, Facts>) -> String {
+    let files = files_with(&blueprint(keys), 1, all);
+    let [write, read] = Instance::ALL.map(|instance| {
+        let ini = &files[&instance.config_file()];
+        let mode = ini.lines().find_map(|line| line.strip_prefix("pool_mode = ")).unwrap();
+        // The agents learn the mode from the databases.
+        assert_eq!(ini.lines().any(|it| it.starts_with("* = ") && it.ends_with("=session")), mode == "session");
+        format!("{mode}{}", ini.lines().find_map(|line| line.split_once("($1)")).unwrap().1)
+    });
+    assert_eq!(write, read);
+    write
+}
+
+/// Hosts on which `keys` are installed with `all`, and whose primary has these roles.
+fn running(keys: &str, all: &BTreeMap<String, Facts>, roles: &[&str]) -> BTreeMap<String, Facts> {
+    let (path, mut hosts) = (Instance::Write.config_file(), without_backport(DEBIAN_13));
+    let text = files_with(&blueprint(keys), 1, all).remove(&path);
+    hosts.get_mut("lb1").unwrap().files.insert(path, FileFact { text, ..FileFact::default() });
+    let primary = hosts.get_mut("db").unwrap();
+    primary.agent.insert("primary".to_owned(), 200);
+    primary.roles = roles.iter().chain(&["replicator", "pgha_pooler_0"]).map(|role| (*role).to_owned()).collect();
+    primary.password_roles.clone_from(&primary.roles);
+    hosts
+}
+
+#[test]
+fn an_affected_build_pools_the_transactions_of_one_role_or_of_trusting_ones() {
+    for version in [DEBIAN_12, DEBIAN_13, "1.26.1-1"] {
+        let all = without_backport(version);
+        assert_eq!(pooling("[pooler]", &all), ONLY_APP);
+        assert_eq!(pooling("roles = [{ name = 'staff', login = false }]\n[pooler]", &all), ONLY_APP);
+        assert_eq!(pooling(TWO_ROLES, &all), "session");
+        assert_eq!(pooling("databases = []\n[pooler]", &all), "session");
+        assert_eq!(pooling(&format!("{TWO_ROLES}roles = ['app']"), &all), ONLY_APP);
+        assert_eq!(pooling(&format!("{TWO_ROLES}roles_trust_each_other = true"), &all), "transaction");
+        let odd = pooling("[pooler]\nroles = ['app', \"o'\\n\"]", &all);
+        assert_eq!(odd, r"session WHERE username IN (E'app', E'o\x27\x0a')");
+    }
+    for all in [facts(DEBIAN_12), without_backport("1.26.2-1.pgdg12+1")] {
+        assert_eq!([pooling("[pooler]", &all), pooling(TWO_ROLES, &all)], ["transaction"; 2]);
+    }
+}
+
+#[test]
+fn a_fix_counts_once_the_process_runs_it() {
+    for (before, expected) in [(without_backport(DEBIAN_13), "session"), (facts(DEBIAN_13), "transaction")] {
+        let mut all = running(TWO_ROLES, &before, &["app", "api"]);
+        let build = &mut all.get_mut("lb1").unwrap().pgbouncer;
+        (build.changelog_cves, build.runs_replaced_binary) = ([CVE.to_owned()].into(), true);
+        assert_eq!(pooling(TWO_ROLES, &all), expected);
+    }
+}
+
+#[test]
+fn no_role_and_no_connected_client_loses_the_pooler_unasked() {
+    let (open, affected) = ("[pooler]\nroles_trust_each_other = true", without_backport(DEBIAN_13));
+    let dangers = |keys: &str, all: &BTreeMap<String, Facts>| -> String {
+        let blueprint = blueprint(keys);
+        let steps = blueprint.steps(&blueprint.cluster.hosts[1], all).unwrap();
+        let dangers = steps.iter().filter_map(|step| step.resource.diff(&all["lb1"], &Preceding::default())?.danger);
+        dangers.map(|(Danger::Disturbance(text) | Danger::Loss(text))| text).collect()
+    };
+    let alone = running(open, &affected, &["app"]);
+    assert_eq!([pooling("[pooler]", &alone), dangers("[pooler]", &alone)], [ONLY_APP, ""]);
+    assert_eq!(pooling("[pooler]", &running("[pooler]", &affected, &["app", "by_hand"])), ONLY_APP);
+
+    let mut shared = running(open, &affected, &["app", "by_hand"]);
+    assert_eq!(pooling("[pooler]", &shared), "session");
+    assert!(dangers("[pooler]", &shared).contains("its roles (app, by_hand)"));
+    assert_eq!(dangers("[pooler]\nroles = ['app']", &shared), "by_hand can no longer log in on the pooled ports");
+    for (clients, refusals) in [(100, 0), (1000, 1)] {
+        shared.get_mut("lb1").unwrap().clients.insert((6432, "10.0.0.77".parse().unwrap()), clients);
+        assert_eq!(findings("[pooler]", &shared).refusals.len(), refusals);
+    }
 }

@@ -20,6 +20,9 @@ impl Version {
     /// The first release with prepared statements in transaction pooling. It also has `auth_dbname`.
     pub(super) const MODERN: Self = Self { major: 1, minor: 21, patch: 0 };
 
+    /// The first release in which a client cannot reach another role's server connection in transaction pooling.
+    pub(super) const ISOLATES_ROLES: Self = Self { major: 1, minor: 26, patch: 2 };
+
     /// Whether it fails to notice that `DISCARD ALL` has dropped the statements that it prepared.
     pub(super) fn mishandles_discard(self) -> bool {
         (self.major, self.minor) == (1, 21)

@@ -19,7 +19,7 @@ const FILES: &str = "{ find /etc /var/lib/dpkg/status /var/lib/postgresql/15/*/*
 const STARTED: &str = "SELECT pg_postmaster_start_time();";
 const OBJECTS: &str = "SELECT r FROM pg_authid r ORDER BY oid; SELECT slot_name FROM pg_replication_slots ORDER BY 1;";
 
-/// The later sections use the inventory as it is written.
+/// The later sections use the inventory as it is written, with transaction pooling.
 pub(crate) fn init(scene: &Scene<'_>) -> Result<String> {
     let case = scene.case;
     let source = scene.host(await_side(scene, Side::Source)?)?.address();
@@ -33,6 +33,9 @@ pub(crate) fn init(scene: &Scene<'_>) -> Result<String> {
         let output = inventory::init(scene, &arguments)?;
         let text = fs::read_to_string(scene.controller.file(INVENTORY))?;
         record(scene.controller, &format!("cat {INVENTORY}"), &text)?;
+        let trusting = text.replace("\n[pooler]\n", "\n[pooler]\nroles_trust_each_other = true\n");
+        ensure!(trusting != text, "the inventory has no pooler:\n{text}");
+        fs::write(scene.controller.file(INVENTORY), trusting)?;
         ensure!(!text.contains("-secret") && !output.contains("-secret"), "a password has leaked:\n{output}\n{text}");
         let inventory: Table = text.parse()?;
         let hosts = inventory.get("adopt").and_then(|adopt| adopt.get("hosts")?.as_array());

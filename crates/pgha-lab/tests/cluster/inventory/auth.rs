@@ -18,6 +18,7 @@ const RELOADED: Duration = Duration::from_secs(30);
 
 const INVENTORY: &str = r#"
 [pooler]
+roles_trust_each_other = true
 [postgres]
 client_ca = "clients.crt"
 client_crl = "clients.crl"

@@ -19,7 +19,7 @@ pub(crate) fn install(site: &Site<'_>) -> Result<String> {
     site.lab.in_parallel(pgha_lab::Host::offer_previous_postgres)?;
     declare(site, OLD)?;
     site.extend(
-        "[pooler]\n[postgres]\ntablespaces = ['/srv/cold']\n[postgres.parameters]\nwal_level = 'logical'\n\
+        "[pooler]\nroles_trust_each_other = true\n[postgres]\ntablespaces = ['/srv/cold']\n[postgres.parameters]\nwal_level = 'logical'\n\
          shared_buffers = '128MB'\nmax_locks_per_transaction = 256\nshared_preload_libraries = 'pgaudit,pg_stat_statements'",
     )?;
     site.converge()?;

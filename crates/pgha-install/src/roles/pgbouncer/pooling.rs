@@ -1,0 +1,128 @@
+//! The pool mode, and the roles that may use the pooler.
+//!
+//! In transaction pooling, a client of a PgBouncer with [`CVE`] can run SQL on any server connection of that process. Such a
+//! build therefore serves either one role, or roles that trust each other, or all roles with session pooling.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use pgha_core::config::{REPLICATION_USER, REWIND_USER};
+
+use super::names::Instance;
+use super::version::Version;
+use crate::host::facts::Facts;
+use crate::inventory::Pooler;
+use crate::inventory::model::{Cluster, POOLER_ROLE};
+use crate::inventory::sql_objects::{Attribute, DatabaseRole};
+use crate::resource::sql::Name;
+
+pub(super) const CVE: &str = "CVE-2026-145683";
+/// The comment in the `.ini` file of a process that has the fix.
+const FIXED: &str = "; This build has the fix for CVE-2026-145683.";
+/// How to get transaction pooling for several roles.
+pub(super) const REMEDY: &str = "list one role in pooler.roles and let the others use HAProxy's ports, set \
+                                 pooler.roles_trust_each_other, or install PgBouncer 1.26.2 or later";
+
+/// How the poolers of one balancer serve their clients.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Pooling {
+    pub(super) is_fixed: bool,
+    /// Session pooling for all databases.
+    pub(super) is_session: bool,
+    /// The roles that can log in, unless all can.
+    pub(super) roles: Option<BTreeSet<String>>,
+}
+
+impl Pooling {
+    pub(super) fn of(cluster: &Cluster, pooler: &Pooler, facts: &Facts, all: &BTreeMap<String, Facts>) -> Self {
+        let has_fix = Version::of(facts).is_some_and(|it| it >= Version::ISOLATES_ROLES)
+            || facts.pgbouncer.changelog_cves.contains(CVE);
+        // A package upgrade does not restart the process.
+        let runs_fix = !facts.pgbouncer.runs_replaced_binary || installed(facts).is_some_and(|it| it.contains(FIXED));
+        let is_fixed = has_fix && runs_fix;
+        if is_fixed || pooler.roles_trust_each_other {
+            return Self { is_fixed, is_session: false, roles: pooler.roles.clone() };
+        }
+        let roles = pooler.roles.clone().or_else(|| only_role(cluster, all));
+        Self { is_fixed, is_session: roles.as_ref().is_none_or(|roles| roles.len() > 1), roles }
+    }
+
+    /// The clause that limits `auth_query` to [`Self::roles`].
+    pub(super) fn condition(&self) -> String {
+        self.roles.as_ref().map(condition).unwrap_or_default()
+    }
+
+    /// Whether a run would end the transaction pooling of this host.
+    pub(super) fn ends_transaction_pooling(&self, facts: &Facts) -> bool {
+        self.is_session && installed(facts).is_some_and(|text| text.contains("\npool_mode = transaction\n"))
+    }
+
+    /// What changes for the clients of an installed pooler.
+    pub(super) fn disturbance(
+        &self,
+        cluster: &Cluster,
+        facts: &Facts,
+        all: &BTreeMap<String, Facts>,
+    ) -> Option<String> {
+        let is_new_list = !installed(facts)?.contains(&self.condition());
+        let existing = existing_roles(cluster, all).unwrap_or_default();
+        let lost = self.roles.as_ref().filter(|_| is_new_list).map(|roles| list(existing.difference(roles)));
+        let lost = lost.filter(|it| !it.is_empty()).map(|it| format!("{it} can no longer log in on the pooled ports"));
+        let mode = self.ends_transaction_pooling(facts).then(|| {
+            let roles = self.roles.clone().unwrap_or_else(|| &existing | &declared_roles(cluster));
+            format!(
+                "PgBouncer changes to session pooling, because {CVE} would let its roles ({}) act as each other. A \
+                 switchover or restart then ends the pooled sessions. To avoid that, {REMEDY}",
+                list(&roles)
+            )
+        });
+        lost.into_iter().chain(mode).reduce(|first, second| format!("{first}; {second}"))
+    }
+}
+
+/// The inventory's one application, unless the pooler may have served other roles so far.
+fn only_role(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Option<BTreeSet<String>> {
+    let declared = Some(declared_roles(cluster)).filter(|roles| roles.len() == 1)?;
+    let texts: Vec<&str> = all.values().filter_map(installed).collect();
+    let is_limited = texts.iter().any(|text| text.contains(&condition(&declared)));
+    let has_no_other = existing_roles(cluster, all).map_or(texts.is_empty(), |roles| roles.is_subset(&declared));
+    (is_limited || has_no_other).then_some(declared)
+}
+
+/// The inventory's roles that the password lookup finds.
+fn declared_roles(cluster: &Cluster) -> BTreeSet<String> {
+    let is_found = |role: &&DatabaseRole| {
+        role.logs_in() && role.uses_password() && role.attributes.get(&Attribute::Superuser) != Some(&true)
+    };
+    let roles = cluster.roles.iter().filter(is_found).map(|role| role.name.clone());
+    roles.chain(cluster.undeclared_owners().into_iter().map(str::to_owned)).collect()
+}
+
+/// The same of the primary, if one answers.
+fn existing_roles(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Option<BTreeSet<String>> {
+    let primary = all.values().find(|facts| facts.is_primary() && !facts.roles.is_empty())?;
+    let replication = cluster.logins.replication_user.as_deref().unwrap_or(REPLICATION_USER);
+    let is_own =
+        |role: &str| [REPLICATION_USER, replication, REWIND_USER].contains(&role) || role.starts_with(POOLER_ROLE);
+    Some(primary.password_roles.iter().filter(|role| !is_own(role)).cloned().collect())
+}
+
+fn installed(facts: &Facts) -> Option<&str> {
+    facts.files.get(&Instance::Write.config_file())?.text.as_deref()
+}
+
+/// Every unusual byte is escaped, so that a name stays text in both the `.ini` file and the query.
+fn condition(roles: &BTreeSet<String>) -> String {
+    let escaped = |byte: u8| {
+        if byte.is_ascii_alphanumeric() || byte == b'_' {
+            char::from(byte).to_string()
+        } else {
+            format!("\\x{byte:02x}")
+        }
+    };
+    let literal = |role: &String| format!("E'{}'", role.bytes().map(escaped).collect::<String>());
+    format!(" WHERE username IN ({})", roles.iter().map(literal).collect::<Vec<_>>().join(", "))
+}
+
+pub(super) fn list<'a>(roles: impl IntoIterator<Item = &'a String>) -> String {
+    roles.into_iter().map(|role| Name(role).to_string()).collect::<Vec<_>>().join(", ")
+}
