@@ -3,6 +3,8 @@
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
+use futures_util::future::join_all;
+
 use crate::host::progress;
 use crate::host::remote::Remote;
 use crate::host::script::Script;
@@ -11,6 +13,7 @@ use crate::output::event::Failure;
 use crate::ssh::{HostLock, Output, SshError, quote};
 
 const RUN_LOCK: &str = "/run/lock/pgha-install.lock";
+const STEP: &str = "take the lock";
 /// Contains the name of the current step. The step's processes inherit this lock, so it outlives an interrupted run.
 /// `units/lib/zookeeper-step-down` takes it, too.
 const STEP_LOCK: &str = "/run/lock/pgha-install.step";
@@ -31,6 +34,13 @@ fn step_prologue([run_lock, step_lock]: [&str; 2], id: &str, step: &str) -> Stri
     )
 }
 
+/// Why a host cannot be locked now.
+struct Busy {
+    why: String,
+    /// How long to retry.
+    period: Duration,
+}
+
 /// How long to retry after `lock.sh` has exited with this status.
 fn retry_period(status: u32) -> Option<Duration> {
     match status {
@@ -42,34 +52,77 @@ fn retry_period(status: u32) -> Option<Duration> {
     }
 }
 
-impl Remote<'_> {
-    /// Takes the host's lock, which is released when dropped or disconnected. Waits for a step that an interrupted run has left.
-    pub(crate) async fn lock(&self, owner: &str, report: impl Fn(&str)) -> Result<HostLock, Failure> {
-        let step = "take the lock";
-        let command = LOCK.command([RUN_LOCK, STEP_LOCK, owner, RUN_ID.as_str()]);
-        let (started, mut reported) = (Instant::now(), String::new());
-        loop {
-            let output = match self.session.hold(&command, Duration::from_secs(20)).await {
-                Ok(Ok(lock)) => return Ok(lock),
-                Ok(Err(output)) => output,
-                Err(error @ SshError::NoSudo { .. }) => return Err(self.broken("become root", &error)),
-                Err(error) => return Err(self.broken(step, &error)),
-            };
-            let why = output.stderr.trim();
-            let Some(period) = retry_period(output.status) else {
-                return Err(self.failure(step, output.error_summary()));
-            };
-            if started.elapsed() >= period {
-                let hint = "wait for it to finish; if it hangs, kill the process on";
-                let hint = Some(format!("{hint} {}: that releases the lock", self.host.name));
-                return Err(Failure { hint, ..self.failure(step, why) });
-            }
-            if reported != why {
-                report(why);
-                why.clone_into(&mut reported);
-            }
-            tokio::time::sleep(Duration::from_secs(1)).await;
+/// Locks all hosts until the result is dropped or disconnected. `report` gets the host that is waited for, and why.
+pub(crate) async fn lock_all(
+    mut remotes: Vec<&Remote<'_>>,
+    owner: &str,
+    report: impl Fn(&Remote<'_>, &str),
+) -> Result<Vec<HostLock>, Vec<Failure>> {
+    // The same order for every copy of the inventory.
+    remotes.sort_by_key(|remote| (remote.name(), remote.host.cluster_address.to_string()));
+    let command = lock_command(owner);
+    let hosts: Vec<_> = remotes.into_iter().map(|remote| (remote, command.as_str())).collect();
+    lock_in_order(&hosts, report).await
+}
+
+/// Tries all hosts at once. After a conflict it releases the locks that follow the first busy host, and takes them one by
+/// one. A run thus waits only for a run that is further ahead, and one of them gets all locks.
+async fn lock_in_order(
+    hosts: &[(&Remote<'_>, &str)],
+    report: impl Fn(&Remote<'_>, &str),
+) -> Result<Vec<HostLock>, Vec<Failure>> {
+    let attempts = join_all(hosts.iter().map(|(remote, command)| try_lock(remote, command))).await;
+    let failures: Vec<Failure> = attempts.iter().filter_map(|attempt| attempt.as_ref().err().cloned()).collect();
+    if !failures.is_empty() {
+        return Err(failures);
+    }
+    let mut locks: Vec<HostLock> = attempts.into_iter().flatten().map_while(Result::ok).collect();
+    for (remote, command) in &hosts[locks.len()..] {
+        locks.push(await_lock(remote, command, |why| report(remote, why)).await.map_err(|failure| vec![failure])?);
+    }
+    Ok(locks)
+}
+
+fn lock_command(owner: &str) -> String {
+    LOCK.command([RUN_LOCK, STEP_LOCK, owner, RUN_ID.as_str()])
+}
+
+async fn try_lock(remote: &Remote<'_>, command: &str) -> Result<Result<HostLock, Busy>, Failure> {
+    let output = match remote.session.hold(command, Duration::from_secs(20)).await {
+        Ok(Ok(lock)) => return Ok(Ok(lock)),
+        Ok(Err(output)) => output,
+        Err(error @ SshError::NoSudo { .. }) => return Err(remote.broken("become root", &error)),
+        Err(error) => return Err(remote.broken(STEP, &error)),
+    };
+    let period = retry_period(output.status).ok_or_else(|| remote.failure(STEP, output.error_summary()))?;
+    Ok(Err(Busy { why: output.stderr.trim().to_owned(), period }))
+}
+
+async fn await_lock(remote: &Remote<'_>, command: &str, report: impl Fn(&str)) -> Result<HostLock, Failure> {
+    let (started, mut reported) = (Instant::now(), String::new());
+    loop {
+        let Busy { why, period } = match try_lock(remote, command).await? {
+            Ok(lock) => return Ok(lock),
+            Err(busy) => busy,
+        };
+        if started.elapsed() >= period {
+            let hint = "wait for it to finish; if it hangs, kill the process on";
+            return Err(remote
+                .failure(STEP, why)
+                .with_hint(format!("{hint} {}: that releases the lock", remote.name())));
         }
+        if reported != why {
+            report(&why);
+            reported = why;
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}
+
+impl Remote<'_> {
+    /// Takes this host's lock again, after a reboot.
+    pub(crate) async fn lock(&self, owner: &str, report: impl Fn(&str)) -> Result<HostLock, Failure> {
+        await_lock(self, &lock_command(owner), report).await
     }
 
     /// Runs a script that changes the host, under the step lock.
@@ -111,6 +164,47 @@ mod tests {
         let mut flock = std::process::Command::new("flock");
         flock.args(["--timeout=30", &run, "true"]);
         assert!(tokio::task::spawn_blocking(move || flock.status()).await.unwrap().unwrap().success());
+    }
+
+    #[tokio::test]
+    async fn of_two_runs_that_each_got_some_hosts_one_gets_all() {
+        let text = "hosts = [{ name = 'a', roles = ['postgres', 'zookeeper', 'archive'] }]";
+        let (cluster, directory) = (crate::inventory::parse("t", text).unwrap(), tempfile::tempdir().unwrap());
+        let remote = Remote { host: &cluster.hosts[0], session: test_server::connect().await };
+        // Each run's first attempt on one host waits until the other run has locked it.
+        let commands = |owner: &str, late: &str| {
+            ["first", "second"].map(|host| {
+                let lock = directory.path().join(host).display().to_string();
+                let wait = format!("until [ -s {lock} ]; do sleep 0.01; done\n");
+                let command = LOCK.command([lock.as_str(), format!("{lock}.step").as_str(), owner, owner]);
+                if host == late { wait + &command } else { command }
+            })
+        };
+        let (ada, bob) = (commands("ada@desk", "second"), commands("bob@desk", "first"));
+        let [ada, bob] = [&ada, &bob].map(|commands| commands.each_ref().map(|command| (&remote, command.as_str())));
+        let (ada, bob) = tokio::join!(lock_in_order(&ada, |_, _| {}), lock_in_order(&bob, |_, _| {}));
+        assert_eq!(ada.as_ref().unwrap().len(), 2);
+        let failures = bob.err().unwrap();
+        assert!(matches!(&failures[..], [failure] if failure.cause.contains(": ada@desk has held ")), "{failures:?}");
+    }
+
+    #[test]
+    fn runs_that_start_at_once_are_told_the_true_holder_and_age() {
+        let locks = Locks(tempfile::tempdir().unwrap());
+        let run = |id| {
+            let lock = LOCK.command(["run", "step", format!("user{id}").as_str(), "id"]);
+            // The winner keeps the lock until all others have been refused.
+            format!(
+                "(until [ -e out{id} ] && [ $(cat out* | wc -l) -ge 8 ]; do sleep 0.02; done | (\n{lock}\n) >out{id} 2>&1) &\n"
+            )
+        };
+        locks.take("earlier");
+        let output = locks.sh(&format!("{}wait; grep -l '^held' out*; cat out*", (0..8).map(run).collect::<String>()));
+        let text = String::from_utf8(output.stdout).unwrap();
+        let winner = text.lines().next().unwrap().replace("out", "user");
+        let start = format!("another run is in progress: {winner} has held run for ");
+        let ages = text.lines().filter_map(|line| line.strip_prefix(&start)?.split_once(' ')?.0.parse::<u64>().ok());
+        assert_eq!(ages.filter(|age| *age < 60).count(), 7, "{text}");
     }
 
     /// The lock files of one host.

@@ -8,7 +8,7 @@ pub mod facts;
 pub(crate) mod files;
 pub(crate) mod force;
 pub(crate) mod hint;
-mod lock;
+pub(crate) mod lock;
 pub(crate) mod lost_hosts;
 pub mod manifest;
 pub mod operation;

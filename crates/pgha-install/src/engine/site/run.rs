@@ -13,6 +13,7 @@ use super::state::{Course, Member, Progress, Sites, refusal};
 use crate::engine::gates::{Schedule, Verdict, poll};
 use crate::engine::outcome::Outcome;
 use crate::engine::stages::RunOptions;
+use crate::host::lock::lock_all;
 use crate::host::run_log;
 use crate::output::Reporter;
 use crate::output::event::{Event, Failure};
@@ -62,10 +63,10 @@ impl SiteRun<'_> {
             return Ok(Vec::new());
         }
         let remotes = self.other.iter().chain([&self.own]).flat_map(|site| site.hosts.remotes);
-        let locks = remotes.map(|remote| {
-            remote.lock(self.options.operator, move |why: &str| self.report_wait(remote.name(), "take the lock", why))
+        let locks = lock_all(remotes.collect(), self.options.operator, |remote, why| {
+            self.report_wait(remote.name(), "take the lock", why);
         });
-        join_all(locks).await.into_iter().map(|lock| lock.map_err(|failure| self.fail(failure))).collect()
+        locks.await.map_err(|mut failures| self.fail(failures.remove(0)))
     }
 
     fn report_wait(&self, host: String, step: &str, why: &str) {

@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 
 use super::hosts::{Hosts, RunOptions};
 use crate::engine::outcome::Outcome;
+use crate::host::lock::lock_all;
 use crate::host::remote::Remote;
 use crate::output::Reporter;
 use crate::output::event::{Event, Failure};
@@ -63,13 +64,11 @@ pub(crate) async fn lock(hosts: &Hosts<'_>) -> Result<Vec<HostLock>, Outcome> {
     if hosts.options.read_only {
         return Ok(Vec::new());
     }
-    let locks = hosts.remotes.iter().map(|remote| {
-        remote.lock(hosts.options.operator, |why: &str| {
-            let (host, step, why) = (remote.name(), "take the lock".to_owned(), why.to_owned());
-            hosts.reporter.report(&Event::StepWaits { host, step, why });
-        })
-    });
-    hosts.require_all(join_all(locks).await)
+    let report = |remote: &Remote<'_>, why: &str| hosts.report_wait(remote, "take the lock", why);
+    lock_all(hosts.remotes.iter().collect(), hosts.options.operator, report).await.map_err(|failures| {
+        hosts.report(failures);
+        Outcome::Failed
+    })
 }
 
 pub(crate) async fn disconnect(remotes: &[Remote<'_>]) {

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use futures_util::future::{join, join_all, try_join_all};
+use futures_util::future::{join, try_join_all};
 use pgha_core::types::name::SystemId;
 use pgha_core::wire::{Mode, SiteRequest};
 
@@ -12,6 +12,7 @@ use crate::engine::gates::{Schedule, Verdict, poll};
 use crate::engine::site::agents::Agents;
 use crate::engine::site::state::refusal;
 use crate::engine::stages::RunOptions;
+use crate::host::lock::lock_all;
 use crate::host::remote::Remote;
 use crate::output::Reporter;
 use crate::output::event::{Event, Failure};
@@ -69,10 +70,10 @@ impl Move<'_> {
 
     /// Locks the hosts until the result is dropped. A read-only run takes no locks.
     pub(crate) async fn lock(&self, remotes: &[Remote<'_>]) -> Result<Vec<HostLock>, Failure> {
-        let locks = remotes.iter().filter(|_| !self.options.read_only).map(|remote| {
-            remote.lock(self.options.operator, move |why: &str| self.remark(format!("{}: {why}", remote.name())))
-        });
-        join_all(locks).await.into_iter().collect()
+        let remotes = remotes.iter().filter(|_| !self.options.read_only).collect();
+        let locks =
+            lock_all(remotes, self.options.operator, |remote, why| self.remark(format!("{}: {why}", remote.name())));
+        locks.await.map_err(|mut failures| failures.remove(0))
     }
 
     pub(super) fn check_interrupt(&self) -> Result<(), Failure> {
