@@ -1,6 +1,6 @@
 //! `pgha-install replace`: gives the roles of a host to a new one.
 //!
-//! A host whose member is in use leaves only after the new host has joined. Any other is replaced in a single run.
+//! A host whose member is healthy leaves only after the new host has joined. Any other is replaced in a single run.
 
 use std::time::Duration;
 
@@ -10,15 +10,19 @@ use super::support::context::Context;
 use super::support::error::CommandError;
 use super::support::inputs::find_host;
 use super::support::workflow_run::WorkflowRun;
+use crate::engine::gates::await_healthy_member;
 use crate::engine::outcome::Outcome;
 use crate::engine::workflow::{Evidence, Identity, Step, Workflow};
 use crate::host::agent::{Agent, Reply};
+use crate::host::remote::Remote;
 use crate::inventory::edit::{self, Successor};
 use crate::inventory::model::{Cluster, Host, Leaving};
 use crate::roles::registry;
 use crate::ssh::SshError;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long the old member may take to become healthy.
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) async fn run(context: &Context, old: &str, new: &Successor) -> Result<Outcome, CommandError> {
     let text = context.inventory_text()?;
@@ -177,7 +181,7 @@ impl Workflow for Handover<'_> {
     }
 }
 
-/// The workflow for an old host that is down or has no member in use.
+/// The workflow for an old host that is down or has no healthy member.
 struct Swap<'a> {
     replacement: Replacement<'a>,
     after: &'a Cluster,
@@ -240,7 +244,7 @@ impl Workflow for Swap<'_> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum HostState {
     Unreachable,
-    /// Reachable, and without a member that is in use.
+    /// Reachable, and without a healthy member. A sick one would fail the gates of the run that adds its successor.
     Idle,
     /// Its member is the primary or a standby that follows it.
     InUse,
@@ -254,7 +258,12 @@ async fn probe(context: &Context, cluster: &Cluster, host: &Host) -> Result<Host
         Err(SshError::Unreachable { .. }) => return Ok(HostState::Unreachable),
         Err(error) => return Err(failed(error)),
     };
-    // A standby confirms commits however far its replay lags.
+    // A standby that lags may be catching up.
     let readiness = Agent::new(&session, PROBE_TIMEOUT).probe("/readiness?lag=1024TB").await.map_err(failed)?;
-    Ok(if readiness == Reply::Answer(200) { HostState::InUse } else { HostState::Idle })
+    if readiness != Reply::Answer(200) {
+        return Ok(HostState::Idle);
+    }
+    let remote = Remote { host, session };
+    let health = await_healthy_member(&remote, &[], HEALTH_TIMEOUT).await.map_err(CommandError::failed)?;
+    Ok(if health.is_ok() { HostState::InUse } else { HostState::Idle })
 }

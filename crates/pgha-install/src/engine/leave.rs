@@ -4,7 +4,7 @@ use futures_util::future::join_all;
 
 use crate::engine::apply::{HEALTH_BEFORE, Run, SETTLE};
 use crate::engine::control::switch_over;
-use crate::engine::gates::await_healthy;
+use crate::engine::gates::{await_healthy, await_healthy_member};
 use crate::engine::outcome::Outcome;
 use crate::host::facts::Facts;
 use crate::host::remote::Remote;
@@ -30,16 +30,27 @@ pub(crate) async fn stop_leaving(run: &Run<'_>) -> Result<(), Outcome> {
         run.stage(format!("remove {}", plan.host));
         // The cluster may depend on a member that is in use, unless the remaining ones are healthy.
         let in_use = !paused && run.facts.get(&plan.host).is_some_and(Facts::is_in_use);
-        if let Some(member) = members.first().filter(|_| in_use) {
-            let healthy = await_healthy(member, &agents, HEALTH_BEFORE, SETTLE).await;
-            healthy.map_err(|failure| run.fail(failure))?;
+        if in_use && !is_leader(&plan.host) {
+            run.judge(&join_all(members.iter().map(|member| await_remaining(run, member))).await)?;
         }
         if let Some(member) = members.first().filter(|_| is_leader(&plan.host)) {
+            if in_use {
+                await_healthy(member, &agents, HEALTH_BEFORE, SETTLE).await.map_err(|failure| run.fail(failure))?;
+            }
             hand_over(run, member, remote).await.map_err(|failure| run.fail(failure))?;
         }
         run.judge(&[run.host(Phase::Agents, remote, plan).await.map_err(with_power_off_hint)])?;
     }
     Ok(())
+}
+
+/// Waits until a member that stays is healthy. The standbys that leave need not be.
+async fn await_remaining(run: &Run<'_>, member: &Remote<'_>) -> Result<(), Failure> {
+    let leaving: Vec<String> = run.blueprint.leaving.hosts.iter().map(|host| host.name.to_string()).collect();
+    await_healthy_member(member, &leaving, HEALTH_BEFORE).await?.map_err(|why| {
+        let hint = "repair this member first, or remove it in the same command";
+        member.failure(format!("check that the cluster can do without {}", leaving.join(", ")), why).with_hint(hint)
+    })
 }
 
 /// Switches over from `primary` to a standby. The request goes through `member`.

@@ -16,6 +16,7 @@ mod recorded;
 mod restore;
 mod settings;
 mod source;
+mod standby;
 mod virtual_ip;
 mod zookeeper;
 
@@ -29,5 +30,6 @@ pub(crate) use primary::await_primary;
 pub(crate) use restore::{await_following, await_restored_primary, await_takeover};
 pub(crate) use settings::{Warnings, await_pending_restart, check_settings_applied, member_findings, member_warnings};
 pub(crate) use source::await_streaming;
+pub(crate) use standby::await_healthy_member;
 pub(crate) use virtual_ip::{TAKEOVER, await_backup, await_holder, await_reachable, holds_address};
 pub(crate) use zookeeper::{await_voters, await_zookeeper, check_quorum_without, check_zookeeper_tls_port};
