@@ -406,6 +406,48 @@ fn in_use_of(blueprint: &Blueprint, roles: &[(&str, &str)]) -> BTreeMap<String, 
 }
 
 #[test]
+fn the_plan_begins_with_the_restarts_and_the_switchover() {
+    let keep = tempfile::tempdir().unwrap();
+    let mut blueprint = blueprint(example("lab"), keep.path());
+    let mut all = in_use(&blueprint);
+    let stored = br#"{"postgresql":{"parameters":{"max_connections":200}}}"#;
+    all.get_mut("db1").unwrap().settings = Some(ClusterConfig::parse(stored).unwrap());
+    let restarts = |blueprint: &Blueprint, all: &BTreeMap<String, Facts>| {
+        let plan = Plan::make(blueprint, all).unwrap();
+        assert_eq!(plan.notices, plan.dangers(true));
+        assert_eq!(serde_json::to_value(&plan).unwrap()["notices"], serde_json::json!(plan.notices));
+        let text = plan.to_string();
+        let first = text.lines().skip(1).map(str::trim).take_while(|line| line.contains("PostgreSQL is restarted"));
+        first.map(str::to_owned).collect::<Vec<_>>()
+    };
+    let parameter = |name: &str, value: &str| BTreeMap::from([(name.to_owned(), value.to_owned())]);
+
+    blueprint.cluster.parameters = parameter("work_mem", "9MB");
+    assert_eq!(restarts(&blueprint, &all), [""; 0]);
+    blueprint.cluster.parameters = parameter("shared_buffers", "99MB");
+    assert_eq!(
+        restarts(&blueprint, &all),
+        [
+            "db1: it is the primary: a switchover closes its sessions, and PostgreSQL is restarted for shared_buffers",
+            "db2: PostgreSQL is restarted for shared_buffers, which closes its read-only sessions",
+            "db3: PostgreSQL is restarted for shared_buffers, which closes its read-only sessions"
+        ]
+    );
+    for (connections, expected) in [("300", "a switchover"), ("150", "in place")] {
+        blueprint.cluster.parameters = parameter("max_connections", connections);
+        assert!(restarts(&blueprint, &all)[0].contains(expected), "{connections}");
+    }
+
+    blueprint.cluster.parameters.clear();
+    blueprint.cluster.hosts[1].parameters = parameter("shared_buffers", "99MB");
+    assert!(matches!(&restarts(&blueprint, &all)[..], [only] if only.starts_with("db2: ")));
+    all.get_mut("db1").unwrap().pending_restart = true;
+    assert!(restarts(&blueprint, &all)[0].contains("a switchover"), "a postponed restart happens too");
+    all.get_mut("db1").unwrap().paused = true;
+    assert_eq!(restarts(&blueprint, &all), [""; 0], "restarts stay pending");
+}
+
+#[test]
 fn another_timing_needs_every_member_and_a_pause() {
     let keep = tempfile::tempdir().unwrap();
     let mut blueprint = blueprint(example("lab"), keep.path());
@@ -646,6 +688,8 @@ fn who_interrupts_somebody_comes_alone_and_the_primary_last() {
         let hosts = blueprint.cluster.hosts.iter().filter(|host| facts.contains_key(host.name.as_str()));
         let hosts = hosts.map(|host| HostPlan::make(blueprint, host, facts).unwrap()).collect();
         let plan = Plan {
+            notices: Vec::new(),
+            disturbances: Vec::new(),
             lease_change: None,
             recommendations: Vec::new(),
             hosts,

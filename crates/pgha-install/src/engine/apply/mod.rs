@@ -11,4 +11,4 @@ mod virtual_ip;
 pub(crate) use context::Run;
 pub(crate) use health::{HEALTH_AFTER, HEALTH_BEFORE, SETTLE};
 pub(crate) use steps::{apply_change, write_manifest_early};
-pub(crate) use virtual_ip::{WithoutBackup, move_virtual_ip};
+pub(crate) use virtual_ip::{WithoutBackup, move_virtual_ip, virtual_ip_notice};

@@ -1,12 +1,15 @@
 //! Moves the virtual IP to another balancer before a change interrupts its holder.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::context::Run;
 use crate::engine::gates::{await_backup, await_holder, holds_address};
-use crate::engine::plan::Item;
+use crate::engine::plan::{Item, Plan};
+use crate::host::facts::Facts;
 use crate::host::operation::Operation;
 use crate::host::remote::Remote;
+use crate::inventory::model::Cluster;
 use crate::output::event::Failure;
 use crate::resource::ChangeKind;
 use crate::roles::keepalived::names::{RESTARTING_PACKAGE, SERVING_UNITS, UNIT};
@@ -58,6 +61,18 @@ pub(crate) async fn move_virtual_ip<'a>(
     Ok(())
 }
 
+/// Announces that handover. It also affects the clients of services that keep running.
+pub(crate) fn virtual_ip_notice(plan: &Plan, cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Option<String> {
+    let address = cluster.virtual_ip.as_ref().filter(|_| cluster.balancers().count() > 1)?.address;
+    let holder = plan.hosts.iter().find(|host| all.get(&host.host).is_some_and(|facts| facts.virtual_ip.is_held))?;
+    holder.items.iter().any(|item| interrupts_clients(item, cluster.pooler.is_some())).then(|| {
+        format!(
+            "{}: the virtual IP {address} moves to another balancer, which breaks the connections to it",
+            holder.host
+        )
+    })
+}
+
 /// A restart of PostgreSQL or ZooKeeper on the same host does not: a move would break connections for nothing.
 fn interrupts_clients(item: &Item, has_pooler: bool) -> bool {
     match &item.change.operation {
@@ -75,8 +90,6 @@ fn interrupts_clients(item: &Item, has_pooler: bool) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use super::*;
     use crate::host::operation::Verb;
     use crate::resource::{Change, Danger};

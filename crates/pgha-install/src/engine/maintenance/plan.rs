@@ -144,8 +144,8 @@ impl Maintenance {
         let mut items = Vec::new();
         let mut add = |phase, id: &str, change| items.push(Item { phase, id: id.to_owned(), change });
         let roles: Vec<_> = registry::in_start_order().into_iter().filter(|role| role.is_assigned_to(host)).collect();
-        let impact =
-            |of| roles.iter().find_map(|role| role.restarts().impact(of, cluster, facts)).map(Danger::Disturbance);
+        let impacts = |of| roles.iter().filter_map(move |role| role.restarts().impact(of, cluster, facts));
+        let impact = |of| disturbance(impacts(of));
         if let Kind::Reboot { only_needed } = self.kind {
             if updates.reboot_required || !only_needed {
                 let reboot = Change::new(ChangeKind::Restart, Operation::Reboot);
@@ -160,7 +160,7 @@ impl Maintenance {
                 .iter()
                 .flat_map(|it| [format!("-{} {}", it.name, it.installed), format!("+{} {}", it.name, it.candidate)]);
             let names = updates.upgrades.iter().map(|it| it.name.clone()).collect();
-            let danger = updates.upgrades.iter().find_map(|it| impact(Interruption::Upgrade(&it.name)));
+            let danger = disturbance(updates.upgrades.iter().flat_map(|it| impacts(Interruption::Upgrade(&it.name))));
             let upgrade = Change::new(ChangeKind::Restart, Operation::UpgradePackages { names });
             let upgrade = upgrade.with_detail(detail.collect()).with_danger(danger);
             add(Phase::Prepare, PACKAGES, upgrade);
@@ -212,6 +212,11 @@ pub(crate) fn managed_unit(item: &Item) -> Option<&'static str> {
     services.find(|service| service.managed.is_some_and(|restart| restart.id == item.id)).map(|service| service.unit)
 }
 
+/// One change can interrupt several roles of a host.
+fn disturbance(impacts: impl Iterator<Item = String>) -> Option<Danger> {
+    impacts.reduce(|all, next| format!("{all}; {next}")).map(Danger::Disturbance)
+}
+
 fn restart_change(summary: &str, script: String, unit: &str) -> Change {
     let (summary, unit) = (summary.to_owned(), Some(unit.to_owned()));
     Change::new(ChangeKind::Restart, Operation::RunScript { summary, script, unit, timeout: RESTART_TIMEOUT })
@@ -254,6 +259,20 @@ mod tests {
         assert_eq!(step(Kind::Restart, "stale haproxy.service"), (Evidence::Incomplete, None));
         assert_eq!(step(reboot, "boot_id 7"), (Evidence::Unknown, boot_id.clone()));
         assert_eq!(step(reboot, "reboot\nboot_id 7"), (Evidence::Incomplete, boot_id));
+    }
+
+    #[test]
+    fn a_reboot_names_its_effect_on_each_role_of_the_host() {
+        let hosts = "hosts = [{ name = 'a', roles = ['postgres', 'zookeeper', 'archive', 'haproxy'] }, \
+                     { name = 'b', roles = ['postgres'] }]\nhaproxy = { port = 5000, read_port = 5001 }";
+        let cluster = crate::inventory::parse("t", hosts).unwrap();
+        let serving = |check: &str| Facts { agent: [(check.to_owned(), 200)].into(), ..Facts::default() };
+        let all = [("a".to_owned(), serving("primary")), ("b".to_owned(), serving("replica"))].into();
+        let reboot =
+            Maintenance { kind: Kind::Reboot { only_needed: false }, hosts: Vec::new(), roles: BTreeSet::new() };
+        let notices = reboot.plan(&cluster, &all, &BTreeMap::new()).dangers(true);
+        assert!(["switchover", "HAProxy", "only ZooKeeper"].iter().all(|it| notices[0].contains(it)), "{notices:?}");
+        assert_eq!(notices[1], "b: PostgreSQL is restarted, which closes its read-only sessions");
     }
 
     #[test]

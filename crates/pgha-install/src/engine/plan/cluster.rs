@@ -18,11 +18,16 @@ use crate::host::manifest;
 use crate::roles::cluster_settings::{self, SettingChange};
 use crate::roles::cluster_settings::{defaults, failsafe, strict};
 use crate::roles::legacy::Order;
-use crate::roles::{Blueprint, changes_timing, compare_lease, upgrade_state};
+use crate::roles::{Blueprint, changes_timing, compare_lease, registry, upgrade_state};
 
 /// All changes of one pass.
 #[derive(Debug, Clone, Serialize, schemars::JsonSchema)]
 pub struct Plan {
+    /// What clients will notice, and what is lost. A run prompts with the same list.
+    pub notices: Vec<String>,
+    /// Those of the notices that belong to no single change.
+    #[serde(skip)]
+    pub disturbances: Vec<String>,
     /// On each host, in the order of the inventory.
     pub hosts: Vec<HostPlan>,
     /// On each host that leaves the cluster.
@@ -81,7 +86,9 @@ impl Plan {
         }
         // This run ends a pause that an interrupted run has left, but not an operator's pause.
         let left = all.values().any(|facts| facts.files.contains_key(manifest::PAUSED));
-        Ok(Self {
+        let mut plan = Self {
+            notices: Vec::new(),
+            disturbances: registry::ALL.iter().flat_map(|role| role.restarts().notices(blueprint, all)).collect(),
             hosts,
             leaving: leaving.collect(),
             pause: (left && paused) || (alive && differs && !paused),
@@ -95,13 +102,17 @@ impl Plan {
             recommendations: advice.filter(|_| !cluster.hosts.is_empty()).into_iter().collect(),
             synchronous_gap: Order::of(cluster, all).has_gap,
             database,
-        })
+        };
+        plan.notices = plan.dangers(alive);
+        Ok(plan)
     }
 
     /// A plan that changes only hosts.
     pub(crate) fn of_hosts(hosts: Vec<HostPlan>) -> Self {
         let database = DatabasePlan::default();
         Self {
+            notices: Vec::new(),
+            disturbances: Vec::new(),
             hosts,
             leaving: Vec::new(),
             pause: false,

@@ -11,7 +11,7 @@ use crate::roles::cluster_settings::SettingChange;
 impl Plan {
     /// One sentence per consequence. Disturbances count only if the cluster is running (`alive`).
     pub fn dangers(&self, alive: bool) -> Vec<String> {
-        let mut dangers = Vec::new();
+        let mut dangers = if alive { self.disturbances.clone() } else { Vec::new() };
         if self.hosts.is_empty() && !self.leaving.is_empty() {
             dangers.push("the cluster will be destroyed: no hosts remain".to_owned());
         }

@@ -11,6 +11,9 @@ use crate::roles::cluster_settings::{SettingChange, strict};
 
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.notices.is_empty() {
+            writeln!(f, "Effects on clients and data:\n  {}\n", self.notices.join("\n  "))?;
+        }
         for host in self.all().filter(|host| !host.items.is_empty()) {
             writeln!(f, "{}:", host.host)?;
             for item in &host.items {
@@ -19,12 +22,6 @@ impl fmt::Display for Plan {
                     writeln!(f, "      {line}")?;
                 }
             }
-        }
-        if self.pause {
-            writeln!(
-                f,
-                "The cluster is paused until all members have the new timing: there is no automatic failover during that time."
-            )?;
         }
         if let Some(EnsembleChange { before, after, unlists_clients }) = &self.ensemble {
             writeln!(f, "ensemble:")?;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::hosts::Hosts;
+use crate::engine::apply::virtual_ip_notice;
 use crate::engine::maintenance::updates::update_status;
 use crate::engine::maintenance::{Maintenance, UpdateStatus};
 use crate::engine::outcome::Outcome;
@@ -37,13 +38,16 @@ pub(crate) async fn plan_maintenance(
     Ok((maintenance.plan(&hosts.blueprint.cluster, facts, &updates), updates))
 }
 
-/// Adds the warning about unlogged tables and prints the plan. A read-only run ends here.
+/// Completes the notices and prints the plan. A read-only run ends here.
 pub(crate) async fn show_plan(
     hosts: &Hosts<'_>,
     facts: &BTreeMap<String, Facts>,
     plan: &mut Plan,
 ) -> Result<(), Outcome> {
     unlogged::warn(plan, hosts.blueprint, &hosts.remotes, facts).await;
+    let moved = virtual_ip_notice(plan, &hosts.blueprint.cluster, facts);
+    plan.disturbances.extend(moved);
+    plan.notices = plan.dangers(facts.values().any(Facts::is_in_use));
     hosts.reporter.report(&Event::planned(plan.changes(), plan));
     if !hosts.options.read_only {
         return Ok(());

@@ -57,6 +57,7 @@ impl AgentReport {
     pub(super) fn add_to(self, facts: &mut Facts) {
         facts.running_as = self.running_as();
         facts.agent = self.checks;
+        facts.pending_restart = self.status.as_ref().is_some_and(|status| status.pending_restart);
         facts.paused = self.status.is_some_and(|status| status.pause);
         (facts.findings, facts.site) = self.pgha.map(|status| (status.findings, status.site)).unwrap_or_default();
         facts.settings = self.config;

@@ -114,6 +114,8 @@ pub struct Facts {
     pub ensemble: Option<Ensemble>,
     /// The voters in the configuration that this host's server has stored, even if it has no quorum.
     pub stored_voters: Voters,
+    /// Whether a changed parameter waits for a restart of PostgreSQL.
+    pub pending_restart: bool,
     /// Whether the cluster is paused.
     pub paused: bool,
     /// The members that the cluster has, each with its address, as this host's agent knows them.

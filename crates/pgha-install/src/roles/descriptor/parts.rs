@@ -79,6 +79,12 @@ pub trait Restarts {
     fn impact(&self, _of: Interruption<'_>, _cluster: &Cluster, _facts: &Facts) -> Option<String> {
         None
     }
+
+    /// What clients of a running cluster will notice if the inventory is applied, one sentence each. The plan begins with
+    /// them, and the operator confirms them. The effect of a single file or unit belongs to that resource.
+    fn notices(&self, _blueprint: &Blueprint, _all: &BTreeMap<String, Facts>) -> Vec<String> {
+        Vec::new()
+    }
 }
 
 /// What happens to a role when its host is removed or replaced.

@@ -115,7 +115,7 @@ impl Restarts for Haproxy {
             Interruption::Reboot => "the reboot",
             Interruption::Upgrade(PACKAGE) => "upgrading haproxy",
             Interruption::Restart(UNIT) => "a restart",
-            Interruption::Removal(UNIT) => return Some(format!("{UNIT} will be stopped and disabled")),
+            Interruption::Removal(UNIT) => "its removal",
             _ => return None,
         };
         Some(format!("{cause} closes all connections through this HAProxy"))

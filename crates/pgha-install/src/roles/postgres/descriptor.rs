@@ -9,7 +9,9 @@ use super::names::{
     POSTGRES_HOME, POSTGRES_PEM, POSTGRES_UNIT, RUN, SECRETS, STATE, ZOOKEEPER_CA_FILE, ZOOKEEPER_CLIENT_CERTIFICATE,
     ZOOKEEPER_PEM,
 };
-use super::{directories, files, hooks, packages, parameters, preflight, services, tls, upgrade_state, watchdog};
+use super::{
+    directories, files, hooks, notices, packages, parameters, preflight, services, tls, upgrade_state, watchdog,
+};
 use crate::credentials::pki::{Authority, Subject};
 use crate::host::facts::{Facts, Probes};
 use crate::inventory::Role;
@@ -201,15 +203,19 @@ impl Restarts for Postgres {
 
     fn impact(&self, of: Interruption<'_>, cluster: &Cluster, facts: &Facts) -> Option<String> {
         match of {
-            Interruption::Reboot | Interruption::Restart(POSTGRES_UNIT) if facts.is_primary() => {
-                Some("it is the primary: a switchover comes first".to_owned())
+            Interruption::Reboot | Interruption::Restart(POSTGRES_UNIT) if facts.is_in_use() => {
+                Some(notices::restart(facts, cluster.members().count() > 1, ""))
             }
             Interruption::Removal(AGENT_UNIT) if facts.is_primary() && !cluster.hosts.is_empty() => {
                 Some("its member leaves the cluster; it is the primary, so a switchover comes first".to_owned())
             }
-            Interruption::Removal(AGENT_UNIT) => Some("its member leaves the cluster".to_owned()),
+            Interruption::Removal(AGENT_UNIT) => Some("its member leaves the cluster, and its sessions end".to_owned()),
             _ => None,
         }
+    }
+
+    fn notices(&self, blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Vec<String> {
+        notices::restarts(blueprint, all)
     }
 }
 

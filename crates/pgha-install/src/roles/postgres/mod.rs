@@ -14,6 +14,7 @@ mod levels;
 pub(super) mod libraries;
 mod memory;
 pub(crate) mod names;
+mod notices;
 mod packages;
 mod parameters;
 mod preflight;

@@ -31,7 +31,7 @@ pub(super) fn fixed_part(text: &str) -> String {
 }
 
 /// The changed parameters that need a restart of PostgreSQL.
-pub(super) fn awaiting_restart(context: &HostContext<'_>) -> Result<Vec<String>, RenderError> {
+fn awaiting_restart(context: &HostContext<'_>) -> Result<Vec<String>, RenderError> {
     let (Some(before), Ok(after)) = (installed_config(context.facts), Config::parse(&agent_config::render(context)?))
     else {
         return Ok(Vec::new());

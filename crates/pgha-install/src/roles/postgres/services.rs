@@ -9,7 +9,7 @@ use super::names::{
     AGENT_BINARY, AGENT_CERTIFICATE, AGENT_UNIT, CONFIG, GUARD_BINARY, GUARD_UNIT, POSTGRES_HOME, POSTGRES_UNIT,
     REHEARSAL_UNIT, SECRETS, ZOOKEEPER_CLIENT_CERTIFICATE,
 };
-use super::restarts::{FIXED, awaiting_restart, fixed_part, lacks_library, side_effects};
+use super::restarts::{FIXED, fixed_part, lacks_library, side_effects};
 use super::tls::{TlsFiles, agent_files, postgres_files};
 use super::{agent_config, hba, in_place, upgrade_state};
 use crate::host::scripts::EMPTY_ARCHIVE;
@@ -96,21 +96,9 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     let for_logins = client_ca::files(context).into_iter().chain(ldap::files(context.blueprint));
     unit = unit.reload_on(for_logins.map(|(path, _)| path));
     if context.facts.is_primary() {
-        let waiting = awaiting_restart(context)?;
-        let how = if waiting.is_empty() {
-            "PostgreSQL keeps running while its agent restarts; the cluster fails over if the agent is not back before its lease expires"
-                .to_owned()
-        } else {
-            format!(
-                "a standby takes over, and PostgreSQL is restarted on every member, one at a time, for {}",
-                waiting.join(", ")
-            )
-        };
+        let how = "the cluster fails over if its agent is not back from a restart before the lease expires";
         unit =
             unit.restart_impact(format!("it is the primary: {how}{}{}", hba::changes(context), side_effects(context)?));
-    }
-    if context.facts.is_standby_leader() && !awaiting_restart(context)?.is_empty() {
-        unit = unit.restart_impact("PostgreSQL is restarted on every member, which closes its read-only sessions");
     }
     if is_format_1(context.facts) && !context.facts.is_primary() && context.facts.runs(POSTGRES_UNIT) {
         // It cannot stream under the new agent: it lacks `PGSERVICEFILE`, by which it finds its `application_name`. The primary

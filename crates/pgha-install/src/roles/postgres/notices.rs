@@ -1,0 +1,76 @@
+//! Predicts the restarts of PostgreSQL and the switchover that a run causes.
+
+use std::collections::BTreeMap;
+
+use pgha_core::observation::STANDBY_MINIMUMS;
+use pgha_core::postgres::parameters::value::parse_int;
+
+use super::installed::installed_config;
+use super::restarts::settings_awaiting_restart;
+use super::upgrade_state;
+use crate::host::facts::Facts;
+use crate::host::manifest::PAUSED;
+use crate::inventory::model::{Cluster, Host};
+use crate::roles::blueprint::Blueprint;
+
+/// PostgreSQL's defaults of [`STANDBY_MINIMUMS`].
+const BUILT_IN: [i32; 5] = [100, 64, 0, 10, 8];
+
+/// One sentence for each member that the run restarts, the primary first.
+pub(super) fn restarts(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Vec<String> {
+    let cluster = &blueprint.cluster;
+    let mut members = blueprint.reachable(all);
+    members.retain(|(host, facts)| host.is_member() && facts.is_in_use());
+    members.sort_by_key(|(_, facts)| !facts.is_primary());
+    // The plan reports a rendering error.
+    let changed: Vec<Vec<String>> =
+        members.iter().map(|(host, _)| settings_awaiting_restart(blueprint, host, all).unwrap_or_default()).collect();
+    let has_reserve = cluster.members().any(|member| upgrade_state::is_reserve(&member.name, all.values()));
+    // The run ends the installer's own pause, and then restarts.
+    let is_own_pause = all.values().any(|facts| facts.files.contains_key(PAUSED));
+    let is_paused = all.values().any(|facts| facts.paused) && !is_own_pause;
+    if has_reserve || is_paused || changed.iter().all(Vec::is_empty) {
+        return Vec::new();
+    }
+    let may_lead = |(host, facts): &(&Host, &Facts)| {
+        let tags = &host.tags;
+        !(facts.is_primary() || tags.nofailover || tags.failover_priority == Some(0) || tags.is_delayed())
+    };
+    let has_successor = members.iter().any(may_lead);
+    let mut notices = Vec::new();
+    for ((host, facts), names) in members.iter().zip(changed) {
+        // The rolling restart includes every member that has a pending restart, whatever its cause.
+        let why = match names.as_slice() {
+            [] if facts.pending_restart => " for an earlier change".to_owned(),
+            [] => continue,
+            names => format!(" for {}", names.join(", ")),
+        };
+        let switches_over = has_successor && !lowers_minimum(cluster, host, facts);
+        notices.push(format!("{}: {}", host.name, restart(facts, switches_over, &why)));
+    }
+    notices
+}
+
+/// What the clients of a member notice of its restart. `why` follows the verb.
+pub(super) fn restart(facts: &Facts, switches_over: bool, why: &str) -> String {
+    if !facts.is_primary() {
+        format!("PostgreSQL is restarted{why}, which closes its read-only sessions")
+    } else if switches_over {
+        format!("it is the primary: a switchover closes its sessions, and PostgreSQL is restarted{why}")
+    } else {
+        format!("it is the primary: PostgreSQL is restarted in place{why}, which closes its sessions and stops writes")
+    }
+}
+
+/// Whether the leader gets less of a parameter of which no standby may have less. It is then restarted in place.
+fn lowers_minimum(cluster: &Cluster, host: &Host, facts: &Facts) -> bool {
+    let (Some(installed), Some(stored)) = (installed_config(facts), &facts.settings) else { return false };
+    let wanted = host.parameters_over(&cluster.parameters);
+    STANDBY_MINIMUMS.iter().zip(BUILT_IN).any(|(name, built_in)| {
+        let value = |own: &BTreeMap<String, String>| {
+            let set = own.iter().chain(&stored.settings().parameters).find(|(it, _)| it.eq_ignore_ascii_case(name));
+            set.and_then(|(_, value)| parse_int(value, None).ok()).unwrap_or(built_in)
+        };
+        value(&wanted) < value(&installed.postgres.parameters)
+    })
+}
