@@ -448,6 +448,22 @@ fn the_plan_begins_with_the_restarts_and_the_switchover() {
 }
 
 #[test]
+fn an_inventory_that_lacks_a_running_member_is_refused() {
+    let keep = tempfile::tempdir().unwrap();
+    let mut blueprint = blueprint(example("lab"), keep.path());
+    let mut all = in_use(&blueprint);
+    let third = blueprint.cluster.hosts.remove(2);
+    all.remove("db3");
+    let mut refuses = |name: &str, address: String| {
+        all.get_mut("db2").unwrap().members = [(name.to_owned(), address)].into();
+        let refusals = pgha_install::preflight::check(&blueprint, &all).refusals;
+        refusals.iter().any(|it| it.what.contains("would cut it off") && it.help.contains(name))
+    };
+    assert!(refuses("db3", third.cluster_address.to_string()));
+    assert!(!refuses("removed", "192.0.2.9".to_owned()), "the others do not admit it");
+}
+
+#[test]
 fn another_timing_needs_every_member_and_a_pause() {
     let keep = tempfile::tempdir().unwrap();
     let mut blueprint = blueprint(example("lab"), keep.path());

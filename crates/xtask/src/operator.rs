@@ -36,7 +36,11 @@ impl<'a> Operator<'a> {
     /// The installer with a verb, or with none.
     pub(crate) fn command(&self, verb: &str, words: &[&str]) -> Command {
         let mut command = self.lab.controller(&self.program);
-        command.args((!verb.is_empty()).then_some(verb)).arg(self.inventory()).args(words).arg("--yes");
+        command
+            .args((!verb.is_empty()).then_some(verb))
+            .arg(self.inventory())
+            .args(words)
+            .args(["--yes", "--rollback"]);
         command
     }
 

@@ -99,6 +99,14 @@ pub(crate) struct Cli {
     #[arg(long, global = true)]
     pub(crate) force: bool,
 
+    /// Apply the inventory although it undoes changes of newer runs
+    #[arg(long, global = true)]
+    pub(crate) rollback: bool,
+
+    /// Create declared databases and schemas that were dropped again, empty
+    #[arg(long, global = true)]
+    pub(crate) recreate: bool,
+
     /// Become the owner of the S3 repository, after every host of its cluster is permanently lost
     #[arg(long)]
     pub(crate) take_over_repository: bool,

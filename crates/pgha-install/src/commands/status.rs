@@ -10,7 +10,7 @@ use pgha_core::restore::TestResult;
 use super::support::context::Context;
 use super::support::error::CommandError;
 use crate::engine::outcome::Outcome;
-use crate::engine::plan::{HostPlan, Plan};
+use crate::engine::plan::{HostPlan, Plan, SqlObject};
 use crate::engine::restore_command::read_copies;
 use crate::engine::site::{Agents, SiteHosts, summarize};
 use crate::engine::{measurements, restore, stages};
@@ -43,19 +43,31 @@ pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
             OptionFuture::from(cluster.has_site().then_some(&mut agents).map(Agents::observe)),
         )
         .await;
-        let facts = facts?;
+        let mut facts = facts?;
+        if let Err(failure) = Box::pin(stages::add_catalog(hosts, &mut facts)).await {
+            hosts.remark(failure.to_string());
+        }
         let site = site.map(|site| summarize(&site, None));
         let copies = || members().zip(&copies).filter_map(|(remote, copies)| Some((remote, copies.as_ref()?)));
         let stored = copies().filter_map(|(_, it)| it.last_test.clone());
         let restore_tests = current_tests(&blueprint.cluster, known.into_iter().flatten().chain(stored));
         // Without a plan there are no differences to show; an installation reports why it failed.
-        let plans = Plan::make(&blueprint, &facts).map(|plan| plan.hosts).unwrap_or_default();
+        let (plans, database) =
+            Plan::make(&blueprint, &facts).map(|plan| (plan.hosts, plan.database)).unwrap_or_default();
         let status = |host: &Host| {
             let name = host.name.as_str();
-            HostStatus::of(&blueprint.cluster, host, facts.get(name), plans.iter().find(|plan| plan.host == name))
+            let mut status =
+                HostStatus::of(&blueprint.cluster, host, facts.get(name), plans.iter().find(|plan| plan.host == name));
+            if facts.get(name).is_some_and(|facts| facts.catalog.is_some()) {
+                status.differences += database.objects.len();
+            }
+            status
         };
         let statuses: Vec<HostStatus> = blueprint.cluster.hosts.iter().map(status).collect();
-        let warnings = preflight::warnings(&blueprint, &facts);
+        let mut warnings = preflight::warnings(&blueprint, &facts);
+        let outdated = stages::outdated_inventory(&blueprint, hosts.options, &facts);
+        let problems = database.dropped.iter().map(SqlObject::loss).chain(outdated);
+        warnings.extend(problems.map(|problem| problem.to_string()));
         let is_healthy = statuses.iter().all(HostStatus::is_healthy)
             && warnings.is_empty()
             && site.as_ref().is_none_or(|site| site.problems.is_empty())

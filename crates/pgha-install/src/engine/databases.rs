@@ -1,10 +1,14 @@
 //! The step of a run that applies the plan's passwords, roles and databases.
 
-use crate::engine::apply::Run;
+use crate::engine::apply::{Run, store_state};
 use crate::engine::outcome::Outcome;
+use crate::engine::plan::SqlObject;
 use crate::engine::pooler_lookup::update_pooler_lookup;
 use crate::engine::sql_objects::SqlObjects;
+use crate::host::catalog;
+use crate::host::manifest::SQL_OBJECTS;
 use crate::host::remote::Remote;
+use crate::host::sql::Psql;
 use crate::output::event::Failure;
 use crate::resource::sql::SqlChange;
 
@@ -17,6 +21,9 @@ pub(crate) async fn create_databases(run: &Run<'_>, primary: &Remote<'_>) -> Res
     // Even after a failure, because the poolers cannot authenticate clients without it.
     let updated = update_pooler_lookup(run, primary).await;
     applied.and(updated).map_err(|failure| run.fail(failure))?;
+    if plan.applies_objects {
+        Box::pin(record_objects(run)).await.map_err(|failure| run.fail(failure))?;
+    }
     if plan.passwords.is_empty() {
         return Ok(());
     }
@@ -36,6 +43,7 @@ async fn apply_objects(run: &Run<'_>, objects: &SqlObjects<'_>) -> Result<(), Fa
         return Ok(());
     }
     run.stage("roles and databases");
+    Box::pin(require_undropped(run, objects.remote)).await?;
     let is_confirmed =
         |change: &SqlChange| change.danger.is_none() || planned.iter().any(|it| it.danger == change.danger);
     let apply = async |change: &SqlChange| {
@@ -46,4 +54,23 @@ async fn apply_objects(run: &Run<'_>, objects: &SqlObjects<'_>) -> Result<(), Fa
         run.remark(format!("left for the next run, because it needs a confirmation: {}", change.summary));
     }
     Ok(())
+}
+
+/// A plan that was made without a primary could not check this.
+async fn require_undropped(run: &Run<'_>, primary: &Remote<'_>) -> Result<(), Failure> {
+    let cluster = &run.blueprint.cluster;
+    let recorded = SqlObject::recorded(cluster, run.facts);
+    if run.recreates || recorded.is_empty() || run.facts.values().any(|facts| facts.catalog.is_some()) {
+        return Ok(());
+    }
+    let catalog = catalog::read(primary, &Psql::member(cluster), &cluster.databases).await?;
+    let dropped = recorded.iter().filter(|object| object.is_missing(&catalog));
+    SqlObject::refusals(dropped).into_iter().next().map_or(Ok(()), Err)
+}
+
+/// Stores on the hosts what exists now.
+async fn record_objects(run: &Run<'_>) -> Result<(), Failure> {
+    let text = serde_json::to_string(&SqlObject::declared(&run.blueprint.cluster)).unwrap_or_default();
+    let staying = run.remotes.iter().filter(|remote| !run.blueprint.leaving.has(remote.host)).collect();
+    store_state(staying, run.facts, run.reporter, SQL_OBJECTS, text).await
 }

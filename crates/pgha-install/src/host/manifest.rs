@@ -16,6 +16,10 @@ pub(crate) const DIRECTORY: &str = "/var/lib/pgha-install";
 pub(crate) const BEGUN: &str = "/var/lib/pgha-install/begun.json";
 /// The manifest of the last completed run.
 pub const PATH: &str = "/var/lib/pgha-install/manifest.json";
+/// The history of the inventory's keys.
+pub(crate) const APPLIED: &str = "/var/lib/pgha-install/applied.json";
+/// The declared roles, databases, schemas and extensions that existed after the last run.
+pub const SQL_OBJECTS: &str = "/var/lib/pgha-install/sql-objects.json";
 
 /// Exists if the installer, and not an operator, has paused the cluster.
 pub(crate) const PAUSED: &str = "/var/lib/pgha-install/paused";

@@ -1,6 +1,7 @@
 //! One host: its facts, manifest and run log, and the execution of operations on it.
 
 pub(crate) mod agent;
+pub(crate) mod applied;
 pub mod catalog;
 pub mod content;
 pub mod ensemble;

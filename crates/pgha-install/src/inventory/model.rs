@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use ipnet::IpNet;
 use pgha_core::config::{Clear, SUPERUSER, VerifyClient, WatchdogMode};
@@ -49,6 +50,8 @@ pub const WATCHDOG: &str = "/dev/watchdog";
 /// A cluster to install.
 #[derive(Debug, Clone)]
 pub struct Cluster {
+    /// The text of its inventory.
+    pub text: Arc<str>,
     /// The cluster name.
     pub name: ClusterName,
     /// The timing profile.

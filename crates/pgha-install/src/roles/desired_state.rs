@@ -64,6 +64,8 @@ impl Blueprint {
         probes.peer_names = addresses.clone().filter(|it| it.ip().is_none()).map(ToString::to_string).collect();
         probes.ipv6_peer = addresses.filter_map(HostAddress::ip).find(IpAddr::is_ipv6);
         probes.files.insert(manifest::PAUSED.to_owned());
+        probes.read(manifest::APPLIED);
+        probes.read(manifest::SQL_OBJECTS);
         for path in
             [manifest::PATH, manifest::BEGUN, lost_hosts::PATH, site::RECORD, adoption::RECORD, &run_log::path()]
         {

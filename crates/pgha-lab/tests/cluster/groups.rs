@@ -131,6 +131,7 @@ pub(crate) fn lifecycle() -> Group {
         Section::new("broken-minor-upgrade", life::broken_minor_upgrade),
         Section::new("minor-upgrade", life::minor_upgrade),
         Section::new("rotate-host-key", life::rotate_host_key),
+        Section::new("sick-members", life::sick_members),
         Section::new("replace-primary", life::replace_primary),
         Section::new("unlisted-member", life::unlisted_member).after("replace-primary"),
         Section::new("replace-dead-host", life::replace_dead_host).after("replace-primary"),

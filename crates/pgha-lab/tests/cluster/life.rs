@@ -1,6 +1,7 @@
 //! What comes after the first install: restarts, reboots, newer packages, other hosts, and the end of the cluster.
 
 use std::fs;
+use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
@@ -130,6 +131,36 @@ pub(crate) fn rotate_host_key(site: &Site<'_>) -> Result<String> {
     Ok("the old one is gone".to_owned())
 }
 
+/// A standby whose replay is paused still streams and serves readers, but fails the gates of a rolling change.
+pub(crate) fn sick_members(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
+    let inventory = site.inventory().to_string_lossy().into_owned();
+    let sicken = |name: &str| -> Result<()> {
+        cluster.ask(name, "SELECT pg_wal_replay_pause()")?;
+        Ok(cluster.write("CREATE TABLE sick (); DROP TABLE sick").map(drop)?)
+    };
+    // Without --rollback: a command's own edits of the inventory are no rollback.
+    let order = |verb: &str, options: &[&str]| -> Result<()> {
+        let said = site.run_plain(Path::new(verb), &[&[inventory.as_str(), "--yes"][..], options].concat())?;
+        ensure!(said.code == Some(0), "{verb}: exit status {:?}:\n{}", said.code, said.text);
+        Ok(())
+    };
+    let old = cluster.await_complete(WHOLE)?.sync;
+    sicken(&old)?;
+    order("replace", &[&old, SPARE, "--address", ADDRESS])?;
+    order("replace", &[SPARE, &old, "--address", &cluster.host(&old)?.address().to_string()])?;
+
+    let text = fs::read_to_string(site.inventory())?;
+    let entry = format!("\n[[hosts]]\nname = \"{SPARE}\"\naddress = \"{ADDRESS}\"\nroles = [\"postgres\"]\n");
+    fs::write(site.inventory(), text + &entry)?;
+    site.converge()?;
+    sicken(SPARE)?;
+    order("remove", &[SPARE, "--with-data"])?;
+    cleared(cluster, SPARE)?;
+    cluster.await_complete(WHOLE)?;
+    Ok(format!("{old} replaced, {SPARE} removed"))
+}
+
 pub(crate) fn replace_primary(site: &Site<'_>) -> Result<String> {
     let cluster = &site.cluster()?;
     let old = cluster.await_complete(WHOLE)?.primary;
@@ -139,7 +170,7 @@ pub(crate) fn replace_primary(site: &Site<'_>) -> Result<String> {
     Ok(format!("gap {:.2} s, {} rows lost", report.longest_gap, report.lost))
 }
 
-/// The plan reports a member that was deleted from the inventory.
+/// An inventory that lacks a running member is refused.
 pub(crate) fn unlisted_member(site: &Site<'_>) -> Result<String> {
     let text = fs::read_to_string(site.inventory())?;
     let mut inventory: toml::Table = toml::from_str(&text)?;
@@ -153,7 +184,8 @@ pub(crate) fn unlisted_member(site: &Site<'_>) -> Result<String> {
     let said = site.install(&site.inventory(), &["--plan"])?;
     fs::write(site.inventory(), text)?;
     ensure!(said.text.contains(&format!("{SPARE} ({ADDRESS}) is a member of the cluster but")), "{}", said.text);
-    Ok("told".to_owned())
+    ensure!(said.code == Some(1), "exit status {:?}:\n{}", said.code, said.text);
+    Ok("refused".to_owned())
 }
 
 pub(crate) fn replace_dead_host(site: &Site<'_>) -> Result<String> {

@@ -152,7 +152,17 @@ impl<'a> Site<'a> {
         found.with_context(|| format!("the installer exited without the event {event}:\n{seen}"))
     }
 
+    /// Sections go back to earlier inventories and drop what they have created, so the installer is asked to accept both.
     pub(crate) fn installer(&self, inventory: &Path, options: &[&str]) -> Result<Command> {
+        self.plain_installer(inventory, &[&["--rollback", "--recreate"][..], options].concat())
+    }
+
+    /// Runs the installer with only these options.
+    pub(crate) fn run_plain(&self, inventory: &Path, options: &[&str]) -> Result<Said> {
+        said(&mut self.plain_installer(inventory, options)?, "")
+    }
+
+    fn plain_installer(&self, inventory: &Path, options: &[&str]) -> Result<Command> {
         let program = Self::programs().join("pgha-install");
         ensure!(
             program.exists(),

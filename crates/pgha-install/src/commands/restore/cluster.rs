@@ -16,7 +16,7 @@ use crate::engine::restore::{
     self, Intent, Member, Service, await_archiver, reapply_databases, request_takeover, restore_loss,
 };
 use crate::engine::site::require_primary_site;
-use crate::engine::stages::Hosts;
+use crate::engine::stages::{Hosts, require_current_databases};
 use crate::engine::workflow::{self, Evidence, Identity, Step, Store, Workflow};
 use crate::host::remote::Remote;
 use crate::host::run_log;
@@ -57,6 +57,7 @@ pub(crate) async fn run(context: &Context, request: &Request, host: Option<&str>
         require_finished(&hosts.blueprint.cluster, &hosts.remotes, what).await.map_err(|it| hosts.fail(it))?;
         require_primary_site(hosts, what).await?;
         require_no_upgrade(&hosts.remotes, hosts.options.verb).await.map_err(|it| hosts.fail(it))?;
+        Box::pin(require_current_databases(hosts)).await?;
         let mut restore = Restore {
             context,
             hosts,

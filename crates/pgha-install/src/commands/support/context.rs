@@ -27,6 +27,10 @@ pub(crate) struct Options {
     pub(crate) assume_yes: bool,
     /// `--force`: switchovers and restarts interrupt long transactions through the pooler.
     pub(crate) force: bool,
+    /// Whether the verb brings the hosts to the state of the inventory, or compares them with it.
+    pub(crate) applies_inventory: bool,
+    pub(crate) rolls_back: bool,
+    pub(crate) recreates: bool,
     pub(crate) json: bool,
     pub(crate) accept_host_key: bool,
     pub(crate) sudo_password_file: Option<PathBuf>,
@@ -39,6 +43,8 @@ pub(crate) struct Context {
     pub(crate) prompts: Prompts,
     /// `user@machine`, for the hosts' lock, run log and workflow progress.
     pub(crate) operator: String,
+    /// The inventory as the command has found it.
+    pub(super) original: OnceCell<Arc<str>>,
     interrupt: Interrupt,
     /// Shared by all runs: each password is prompted for once, and the password file may be a pipe.
     keyring: OnceCell<Keyring>,
@@ -54,6 +60,7 @@ impl Context {
             options,
             prompts,
             operator: operator(),
+            original: OnceCell::new(),
             interrupt,
             keyring: OnceCell::new(),
             current: Arc::default(),
@@ -112,6 +119,10 @@ impl Context {
             operator: &self.operator,
             read_only: self.options.read_only,
             force: self.options.force,
+            applies_inventory: self.options.applies_inventory,
+            original: self.original.get().map(|text| &**text),
+            rolls_back: self.options.rolls_back,
+            recreates: self.options.recreates,
             interrupt: &self.interrupt,
         }
     }

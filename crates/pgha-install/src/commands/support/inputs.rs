@@ -23,7 +23,9 @@ impl Context {
 
     /// Validates `text` as if it were the content of the inventory file.
     pub(crate) fn parse(&self, text: &str) -> Result<Cluster, CommandError> {
-        Ok(inventory::load_text(&self.options.inventory, text)?)
+        let cluster = inventory::load_text(&self.options.inventory, text)?;
+        self.original.get_or_init(|| cluster.text.clone());
+        Ok(cluster)
     }
 
     pub(crate) fn cluster(&self) -> Result<Cluster, CommandError> {

@@ -10,6 +10,7 @@ use super::context::Context;
 use super::converge::{check, converge};
 use super::error::CommandError;
 use crate::engine::outcome::Outcome;
+use crate::engine::stages::outdated_inventory;
 use crate::host::facts::{self, Facts};
 use crate::inventory::model::Leaving;
 use crate::inventory::{self, pairing};
@@ -31,6 +32,12 @@ pub(crate) async fn prepare(context: &Context, blueprint: &Blueprint) -> Result<
     let own = survey(context, blueprint).await?;
     if let Some(Refusal { what, help, .. }) = check_other_site(Site { blueprint, all: &own }, other.site()) {
         return Err(CommandError::Failed(format!("at the other site, {}, {what}: {help}", other.label())));
+    }
+    // This site's hosts would take the other site's hosts from that copy.
+    let takes_from_it = Site { blueprint, all: &own }.is_outdated();
+    let outdated = outdated_inventory(&other.blueprint, other.context.run_options(), &other.facts);
+    if let Some(failure) = outdated.filter(|_| takes_from_it) {
+        return Err(CommandError::Failed(format!("at the other site, {}: {failure}", other.label())));
     }
     let is_first = blueprint.cluster.standby_cluster.is_some() && !own.is_empty() && site::is_new(&own);
     if is_first && let Some(why) = other.site().obstacle_as_source(Site { blueprint, all: &own }) {

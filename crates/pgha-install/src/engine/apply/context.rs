@@ -25,6 +25,8 @@ pub(crate) struct Run<'a> {
     pub(crate) owner: &'a str,
     /// `--force`: switchovers and restarts interrupt long transactions through the pooler.
     pub(crate) force: bool,
+    /// `--recreate`: dropped databases and schemas are created empty.
+    pub(crate) recreates: bool,
     pub(crate) copy_progress: CopyProgress,
 }
 

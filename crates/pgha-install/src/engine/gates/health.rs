@@ -42,7 +42,10 @@ pub(crate) async fn restart_pending(
     report: impl Fn(&str),
 ) -> Result<(), Failure> {
     let failure = |why: String| Failure {
-        hint: Some("the other hosts are unchanged; fix the problem or revert the change, and run again".to_owned()),
+        hint: Some(
+            "the other hosts are unchanged; fix the problem and run again, or revert the change with --rollback"
+                .to_owned(),
+        ),
         ..remote.failure(STEP, why)
     };
     // `--wait` below is a hard limit, and a standby may need longer to catch up.

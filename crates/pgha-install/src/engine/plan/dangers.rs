@@ -24,6 +24,9 @@ impl Plan {
                 }
             }
         }
+        dangers.extend(self.database.dropped.iter().map(|object| {
+            format!("{object} existed and was dropped: it is created again, but only `pgha-install restore` brings back what it had")
+        }));
         if self.database.other_passwords {
             dangers.push(
                 "the members' passwords differ from the secrets file and will be overwritten: check that the file is not an outdated copy".to_owned(),

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
+use super::dropped::SqlObject;
 use super::host::{HostPlan, Item};
 use crate::credentials::secrets::ROLES;
 use crate::host::catalog::Catalog;
@@ -30,6 +31,12 @@ pub struct DatabasePlan {
     /// The changes of the inventory's roles and databases, and of what these contain.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub objects: Vec<SqlChange>,
+    /// Whether the run applies the inventory's roles and databases.
+    #[serde(skip)]
+    pub applies_objects: bool,
+    /// What `objects` creates although it existed after an earlier run.
+    #[serde(skip)]
+    pub dropped: BTreeSet<SqlObject>,
     /// Differences that the run leaves as they are.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
@@ -71,7 +78,11 @@ impl DatabasePlan {
         let owners: BTreeSet<&String> = cluster.databases.iter().map(|database| &database.owner).collect();
         let lacks_database =
             |database: &&Database| catalog.is_some_and(|it| !it.databases.contains_key(&database.name));
+        let mut dropped = SqlObject::recorded(cluster, all);
+        dropped.retain(|object| primary.and(catalog).is_some_and(|catalog| object.is_missing(catalog)));
         Self {
+            applies_objects: catalog.is_some(),
+            dropped,
             owners: owners
                 .into_iter()
                 .filter(|name| catalog.is_some_and(|it| !it.roles.contains_key(*name)))

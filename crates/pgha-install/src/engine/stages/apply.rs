@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
 
-use super::hosts::Hosts;
+use super::history;
+use super::hosts::{Hosts, RunOptions};
 use crate::engine::apply::{Run, apply_change};
 use crate::engine::gates::CopyProgress;
 use crate::engine::outcome::Outcome;
@@ -29,7 +30,8 @@ pub(crate) async fn begin_apply<'a>(
     })?;
     let entry = run_log::entry(options.operator, options.verb);
     hosts.require_all(join_all(remotes.iter().map(|remote| record_start(remote, blueprint, plan, &entry))).await)?;
-    let (interrupt, owner, force) = (options.interrupt, options.operator, options.force);
+    Box::pin(history::record(hosts, facts, &entry)).await?;
+    let RunOptions { interrupt, operator: owner, force, recreates, .. } = options;
     Ok(Run {
         blueprint,
         reporter,
@@ -39,6 +41,7 @@ pub(crate) async fn begin_apply<'a>(
         interrupt,
         owner,
         force,
+        recreates,
         copy_progress: CopyProgress::default(),
     })
 }

@@ -24,7 +24,8 @@ pub(crate) async fn read_catalog(hosts: &Hosts<'_>, all: &mut BTreeMap<String, F
     Ok(())
 }
 
-async fn add_catalog(hosts: &Hosts<'_>, all: &mut BTreeMap<String, Facts>) -> Result<(), Failure> {
+/// One attempt.
+pub(crate) async fn add_catalog(hosts: &Hosts<'_>, all: &mut BTreeMap<String, Facts>) -> Result<(), Failure> {
     let cluster = &hosts.blueprint.cluster;
     let has_omitted = !omitted_libraries(cluster, all).is_empty();
     for remote in hosts.remotes.iter().filter(|_| manages_sql_objects(cluster)) {

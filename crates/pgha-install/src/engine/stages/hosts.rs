@@ -19,6 +19,14 @@ pub(crate) struct RunOptions<'a> {
     pub(crate) read_only: bool,
     /// `--force`: switchovers and restarts interrupt long transactions through the pooler.
     pub(crate) force: bool,
+    /// Whether the verb brings the hosts to the state of the inventory, or compares them with it.
+    pub(crate) applies_inventory: bool,
+    /// The inventory before the command's own edits, unless it was loaded as the other site.
+    pub(crate) original: Option<&'a str>,
+    /// `--rollback`: the inventory may undo changes of newer runs.
+    pub(crate) rolls_back: bool,
+    /// `--recreate`: dropped databases and schemas are created empty.
+    pub(crate) recreates: bool,
     pub(crate) interrupt: &'a Interrupt,
 }
 

@@ -7,7 +7,7 @@ use crate::engine::apply::virtual_ip_notice;
 use crate::engine::maintenance::updates::update_status;
 use crate::engine::maintenance::{Maintenance, UpdateStatus};
 use crate::engine::outcome::Outcome;
-use crate::engine::plan::Plan;
+use crate::engine::plan::{Plan, SqlObject};
 use crate::engine::unlogged;
 use crate::host::facts::Facts;
 use crate::output::event::{Event, Failure};
@@ -15,16 +15,20 @@ use crate::output::event::{Event, Failure};
 /// The most passes that a change needs: moving a running cluster from plaintext connections to mutual TLS.
 pub(crate) const MAX_PASSES: usize = 5;
 
-/// The differences between the hosts and the blueprint.
+/// The differences between the hosts and the blueprint. Ends the run if it would replace a dropped database or schema with an empty one.
 pub(crate) fn plan(hosts: &Hosts<'_>, facts: &BTreeMap<String, Facts>) -> Result<Plan, Outcome> {
-    Plan::make(hosts.blueprint, facts).map_err(|error| {
+    let plan = Plan::make(hosts.blueprint, facts).map_err(|error| {
         hosts.fail(Failure {
             host: Some(error.host().to_owned()),
             step: "plan".to_owned(),
             cause: error.to_string(),
             hint: error.hint().map(str::to_owned),
         })
-    })
+    })?;
+    if !hosts.options.recreates {
+        hosts.require_none(SqlObject::refusals(&plan.database.dropped))?;
+    }
+    Ok(plan)
 }
 
 /// The restarts, reboots or package upgrades of `maintenance`, and the hosts' status that they are based on.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::history::outdated_inventory;
 use super::hosts::Hosts;
 use crate::engine::outcome::Outcome;
 use crate::host::facts::Facts;
@@ -19,7 +20,7 @@ pub(crate) fn preflight_failures(hosts: &Hosts<'_>, facts: &BTreeMap<String, Fac
     for remark in findings.remarks {
         hosts.remark(remark);
     }
-    failures(findings.refusals)
+    outdated_inventory(hosts.blueprint, hosts.options, facts).into_iter().chain(failures(findings.refusals)).collect()
 }
 
 /// Ends the run if the inventory has another version of PostgreSQL than the hosts.

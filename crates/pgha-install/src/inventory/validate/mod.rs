@@ -85,6 +85,7 @@ pub(super) fn validate(inventory: &Inventory, text: &str, ssh_config: Lookup<'_>
     let operators = cluster::operators(&inventory.cluster, &mut remarks, &mut problems);
     match (name, archive) {
         (Some(name), Some(archive)) if problems.0.is_empty() => Ok(Cluster {
+            text: text.into(),
             name,
             profile: inventory.cluster.timing,
             failover_delay,

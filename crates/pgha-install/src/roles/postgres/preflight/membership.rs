@@ -9,7 +9,8 @@ use crate::inventory::Synchronous;
 use crate::inventory::model::Host;
 use crate::roles::blueprint::Blueprint;
 use crate::roles::cluster_settings::strict;
-use crate::roles::descriptor::Findings;
+use crate::roles::descriptor::{Findings, Refusal};
+use crate::roles::postgres::installed::installed_configs;
 use crate::roles::postgres::names::AGENT_UNIT;
 
 /// Deleting the role from a host's entry does not remove a running member.
@@ -65,19 +66,29 @@ pub(super) fn check_strict(blueprint: &Blueprint, all: &BTreeMap<String, Facts>,
     }
 }
 
-/// Reports members that are missing from the inventory, and so keep running unmanaged. If one is the leader, the run is refused.
+/// Refuses an inventory that lacks a running member, which the run would cut off. One that the others no longer admit is only
+/// reported.
 pub(super) fn check_unlisted(blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
     let cluster = &blueprint.cluster;
     let known =
         |name: &str| cluster.hosts.iter().chain(&blueprint.leaving.hosts).any(|host| host.name.as_str() == name);
-    let Some((host, facts)) = blueprint.reachable(all).into_iter().find(|(_, facts)| !facts.members.is_empty()) else {
-        return;
+    let members: BTreeMap<&String, &String> =
+        blueprint.reachable(all).into_iter().flat_map(|(_, it)| &it.members).collect();
+    let networks: Vec<String> =
+        installed_configs(cluster, all).flat_map(|it| it.postgres.replication_networks).collect();
+    let is_admitted = |address: &str| {
+        let prefix = format!("{}/", address.trim_matches(['[', ']']));
+        networks.iter().any(|network| network == "samenet" || network.starts_with(&prefix))
     };
-    for (name, address) in facts.members.iter().filter(|(name, _)| !known(name)) {
+    for (name, address) in members.into_iter().filter(|(name, _)| !known(name)) {
         let what = format!("{name} ({address}) is a member of the cluster but is not in the inventory");
-        let help = format!("add it to the inventory again, then run `pgha-install remove {name}` to remove it cleanly");
-        if facts.leader.as_ref() == Some(name) {
-            findings.refuse(host, format!("{what}; it is the leader"), help);
+        let help = format!(
+            "get the inventory that lists it, or add it again; `pgha-install remove INVENTORY {name}` then removes it cleanly"
+        );
+        let is_leader = all.values().any(|facts| facts.leader.as_ref() == Some(name));
+        if is_leader || is_admitted(address) {
+            let effect = if is_leader { "it is the leader" } else { "a run would cut it off" };
+            findings.refusals.push(Refusal { host: None, what: format!("{what}; {effect}"), help });
         } else {
             findings.remarks.push(format!("{what}: {help}"));
         }
