@@ -73,6 +73,10 @@ pub(crate) async fn run(
 
 /// `--readmit`: adds lost hosts that have returned, and that the inventory lists again.
 pub(crate) async fn readmit(context: &Context, names: &[String]) -> Result<Outcome, CommandError> {
+    // Listing them again undoes the recovery's edit, as the operator intends. `cluster` reports a syntax error.
+    if let Ok(without) = edit::without(&context.inventory_text()?, names) {
+        context.edits_from(&without);
+    }
     require_hosts(&context.cluster()?, names)?;
     let (blueprint, confirm) = (context.blueprint()?, |dangers: &[String]| context.confirm(dangers));
     let run = context.with_hosts(&blueprint, async |hosts| uninstall_returned(hosts, names, &confirm).await);

@@ -24,8 +24,13 @@ impl Context {
     /// Validates `text` as if it were the content of the inventory file.
     pub(crate) fn parse(&self, text: &str) -> Result<Cluster, CommandError> {
         let cluster = inventory::load_text(&self.options.inventory, text)?;
-        self.original.get_or_init(|| cluster.text.clone());
+        self.edits_from(text);
         Ok(cluster)
+    }
+
+    /// Makes the differences from `text` count as the command's own edits, which are no rollback. It must precede [`Self::parse`].
+    pub(crate) fn edits_from(&self, text: &str) {
+        self.original.get_or_init(|| text.into());
     }
 
     pub(crate) fn cluster(&self) -> Result<Cluster, CommandError> {

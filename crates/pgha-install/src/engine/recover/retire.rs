@@ -161,6 +161,7 @@ pub(crate) async fn uninstall_returned(
 ) -> Result<Outcome, Outcome> {
     let _locks = stages::lock(hosts).await?;
     let all = stages::gather_reachable(hosts).await?;
+    hosts.require_none(stages::outdated_inventory(hosts.blueprint, hosts.options, &all).into_iter().collect())?;
     let (lost, mut returned, mut dangers) = (LostHosts::of(&all), Vec::new(), Vec::new());
     for name in names {
         // An unreachable host has been reported.

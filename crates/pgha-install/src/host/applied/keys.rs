@@ -26,7 +26,7 @@ pub(crate) struct Keys<'a> {
 }
 
 impl<'a> Keys<'a> {
-    /// The keys of `text`, which is a valid inventory, and the contents of the files that `cluster` distributes.
+    /// The keys of `text`, which is valid TOML, and the contents of the files that `cluster` distributes.
     pub(crate) fn of(text: &str, cluster: &Cluster, salt: &'a str) -> Self {
         let mut keys = Self { values: BTreeMap::new(), salt };
         keys.add_table(None, "", &text.parse::<Table>().unwrap_or_default());
