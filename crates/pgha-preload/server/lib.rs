@@ -14,6 +14,7 @@ mod environment;
 mod client;
 mod commit;
 mod hooks;
+mod log;
 mod output;
 mod phase;
 mod postgres;

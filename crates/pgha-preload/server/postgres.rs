@@ -8,7 +8,7 @@
 
 use std::ffi::{CStr, OsStr, c_char, c_int, c_void};
 use std::fs::File;
-use std::io::Read as _;
+use std::io::{Read as _, Write as _};
 use std::os::unix::ffi::OsStrExt as _;
 use std::ptr::{null, null_mut};
 use std::sync::OnceLock;
@@ -17,6 +17,7 @@ use std::sync::atomic::{AtomicBool, AtomicI32, AtomicPtr, AtomicU8, AtomicU32, A
 use std::time::Duration;
 
 use crate::answer::Uptime;
+use crate::log::Entry;
 
 #[cfg(not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))))]
 compile_error!("the C structures are declared for Linux on x86_64 and aarch64");
@@ -71,6 +72,7 @@ type Opaque = *mut c_void;
 type Startup = extern "C" fn();
 type Authentication = extern "C" fn(Opaque, c_int);
 type Utility = extern "C" fn(Opaque, Opaque, bool, c_int, Opaque, Opaque, Opaque, Opaque);
+type EmitLog = extern "C" fn(*mut Report);
 type SendFeedback = extern "C" fn(Opaque, *const u8, c_int);
 
 /// `PQcommMethods`.
@@ -112,6 +114,32 @@ struct Slot {
     persistency: c_int,
 }
 
+/// The beginning of `ErrorData`.
+#[derive(Clone, Copy)]
+#[repr(C)]
+struct Report {
+    level: c_int,
+    /// Whether it goes to the server log, and to the client.
+    outputs: [bool; 2],
+    hides_statement: bool,
+    hides_context: bool,
+    file: *const c_char,
+    line: c_int,
+    function: *const c_char,
+    domains: [*const c_char; 2],
+    state: c_int,
+    message: *const c_char,
+    detail: *const c_char,
+    log_detail: *const c_char,
+    hint: *const c_char,
+    context: *const c_char,
+    backtrace: *const c_char,
+    format: *const c_char,
+    names: [*const c_char; 5],
+    positions: [c_int; 2],
+    internal_query: *const c_char,
+}
+
 /// `struct sigaction`.
 #[derive(Default)]
 #[repr(C)]
@@ -134,6 +162,7 @@ unsafe extern "C" {
     static mut shmem_startup_hook: Option<Startup>;
     static mut ClientAuthentication_hook: Option<Authentication>;
     static mut ProcessUtility_hook: Option<Utility>;
+    static mut emit_log_hook: Option<EmitLog>;
     static mut PqCommMethods: *const Output;
 
     safe static WalSndCtl: AtomicPtr<Senders>;
@@ -145,6 +174,8 @@ unsafe extern "C" {
     safe static SyncRepStandbyNames: AtomicPtr<c_char>;
     safe static my_wait_event_info: AtomicPtr<u32>;
     safe static synchronous_commit: AtomicI32;
+    safe static log_min_error_statement: AtomicI32;
+    safe static MyDatabaseId: AtomicU32;
     safe static PostmasterPid: AtomicI32;
     safe static InterruptPending: AtomicI32;
     safe static ProcDiePending: AtomicI32;
@@ -167,6 +198,7 @@ unsafe extern "C" {
     safe fn GetCommandTagName(tag: c_int) -> *const c_char;
     safe fn RegisterXactCallback(callback: extern "C" fn(c_int, Opaque), argument: Opaque);
     safe fn CacheRegisterSyscacheCallback(cache: c_int, callback: extern "C" fn(usize, c_int, u32), argument: usize);
+    fn EmitErrorReport();
     fn CreateCommandTag(statement: Opaque) -> c_int;
     fn GetConfigOption(name: *const c_char, missing_ok: bool, restrict: bool) -> *const c_char;
     fn XLogBeginInsert();
@@ -224,6 +256,7 @@ struct Server {
     shared: &'static AtomicU8,
     authentication: Option<Authentication>,
     utility: Option<Utility>,
+    emit_log: Option<EmitLog>,
 }
 
 static SERVER: OnceLock<Server> = OnceLock::new();
@@ -279,9 +312,11 @@ extern "C" fn start<H: Hooks>() {
             shared: AtomicU8::from_ptr(shared.cast()),
             authentication: ClientAuthentication_hook,
             utility: ProcessUtility_hook,
+            emit_log: emit_log_hook,
         });
         ClientAuthentication_hook = Some(on_authentication::<H>);
         ProcessUtility_hook = Some(on_utility::<H>);
+        emit_log_hook = Some(on_log);
     }
     RegisterXactCallback(on_transaction::<H>, null_mut());
     CacheRegisterSyscacheCallback(0, on_cache_reset::<H>, 0);
@@ -342,6 +377,62 @@ extern "C" fn on_authentication<H: Hooks>(port: Opaque, status: c_int) {
             put_message_noblock: on_change::<H>,
             ..socket
         });
+    }
+}
+
+/// While the statements of errors are not logged, neither are the values in them. The client gets the same report afterwards, so
+/// an abridged one takes its place for the log only.
+extern "C" fn on_log(report: *mut Report) {
+    const LOG: c_int = 15;
+    const PANIC: c_int = 23;
+    // SAFETY: it is the report that PostgreSQL is emitting.
+    let whole = unsafe { *report };
+    // SAFETY: its texts are null or strings, which outlive this call.
+    let text = |text: *const c_char| if text.is_null() { &[][..] } else { unsafe { CStr::from_ptr(text) }.to_bytes() };
+    // `unpack_sql_state`.
+    let state = [0, 6, 12, 18, 24].map(|shift: u32| b'0' + ((whole.state >> shift).to_le_bytes()[0] & 0x3F));
+    let entry = Entry {
+        in_database: MyDatabaseId.load(Relaxed) != 0,
+        is_log: whole.level == LOG,
+        state: &state,
+        function: text(whole.function),
+        format: text(whole.format),
+        message: text(whole.message),
+        context: text(whole.context),
+    };
+    let Some(logged) = entry.logged().filter(|_| log_min_error_statement.load(Relaxed) == PANIC) else {
+        if let Some(next) = server().emit_log {
+            next(report);
+        }
+        return;
+    };
+    let mut message = [0_u8; 512];
+    if let Some(instead) = logged.instead {
+        // A longer text is truncated, and the last byte terminates it.
+        let mut rest = &mut message[..511];
+        let parts: [&[u8]; 4] = [instead, b" (SQLSTATE ", &state, b", values omitted)"];
+        let _ = parts.into_iter().try_for_each(|part| rest.write_all(part));
+    }
+    let only_if = |is_logged: bool, text: *const c_char| if is_logged { text } else { null() };
+    let abridged = Report {
+        outputs: [true, false],
+        hides_statement: true,
+        message: if logged.instead.is_some() { message.as_ptr().cast() } else { whole.message },
+        detail: only_if(logged.details, whole.detail),
+        log_detail: only_if(logged.log_detail, whole.log_detail),
+        hint: only_if(logged.details, whole.hint),
+        // The end of a string is terminated like the whole.
+        context: only_if(!logged.context.is_empty(), logged.context.as_ptr().cast()),
+        internal_query: null(),
+        ..whole
+    };
+    // SAFETY: the nested call reads the same report, and frees nothing. PostgreSQL gets its own pointers back.
+    unsafe {
+        let hook = std::ptr::replace(&raw mut emit_log_hook, server().emit_log);
+        *report = abridged;
+        EmitErrorReport();
+        *report = Report { outputs: [false, whole.outputs[1]], ..whole };
+        emit_log_hook = hook;
     }
 }
 

@@ -3,7 +3,7 @@
 use std::ffi::CStr;
 
 /// Raise it if running servers must be restarted for a change of the library.
-pub const REVISION: &CStr = c"1";
+pub const REVISION: &CStr = c"2";
 
 /// The read-only parameter that shows the [`REVISION`] of a loaded library.
 pub const PARAMETER: &CStr = c"pgha.library";

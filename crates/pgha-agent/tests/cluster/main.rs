@@ -41,6 +41,7 @@ mod rejoin;
 mod repository;
 mod restore;
 mod server;
+mod server_log;
 mod settings;
 mod sites;
 mod slot_copies;

@@ -45,9 +45,10 @@ defaults! {
     Stored "log_line_prefix" = LOG_LINE_PREFIX, "%m [%p] ", "The journal adds the time. The port in `%r` leads to the client in HAProxy's log.";
     Agent "log_line_prefix" = "%m [%p] %q%u@%d %r ", "%m [%p] ", "Applies if you remove the stored value.";
     Stored "log_lock_waits" = "on", "off", "Logs lock waits that last longer than `deadlock_timeout`.";
-    Stored "log_min_duration_statement" = "1s", "-1", "Logs slow statements, including their literals.";
+    Agent "log_min_error_statement" = "panic", "error", "Keeps statements and [data values](../guides/monitoring.md#data-values-in-logs) out of the log.";
+    Agent "log_parameter_max_length" = "0", "-1", "Omits bind parameters if you have statements logged.";
     Stored "log_replication_commands" = "on", "off", "Records when standbys and consumers connect.";
-    Stored "log_temp_files" = "10MB", "-1", "Logs queries that spill to disk.";
+    Stored "log_temp_files" = "10MB", "-1", "Logs the temporary files of queries that spill to disk.";
     Stored "max_connections" = "200", "100", "The connection pooler is optional.";
     Both "max_replication_slots" = "10", "10", "";
     Both "max_wal_senders" = "10", "10", "";
@@ -92,7 +93,7 @@ pub struct FormerDefault {
 }
 
 /// Counts the changes of stored defaults, so that each is applied to a cluster once.
-pub const REVISION: u32 = 2;
+pub const REVISION: u32 = 3;
 
 /// All former defaults.
 pub const FORMER: &[FormerDefault] = &[
@@ -101,6 +102,7 @@ pub const FORMER: &[FormerDefault] = &[
     FormerDefault { revision: 1, name: "wal_receiver_timeout", value: "5s", replacement: None },
     FormerDefault { revision: 1, name: "wal_sender_timeout", value: "5s", replacement: None },
     FormerDefault { revision: 2, name: "tcp_keepalives_count", value: "3", replacement: Some("9") },
+    FormerDefault { revision: 3, name: "log_min_duration_statement", value: "1s", replacement: None },
 ];
 
 /// The names and values that the agent applies.
