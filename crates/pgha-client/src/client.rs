@@ -35,6 +35,9 @@ use crate::transport::{Address, connect};
 /// Longer than any shutdown checkpoint or recovery.
 const LONGEST: Duration = Duration::from_secs(24 * 3600);
 
+/// Names the agent whose status a local client wants; see [`Client::via_local_agent`].
+pub const FORWARD_HEADER: &str = "pgha-forward-to";
+
 /// Timeouts, by kind of request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Deadlines {
@@ -81,6 +84,8 @@ pub struct Patched {
 #[derive(Clone)]
 pub struct Client {
     address: Address,
+    /// The agent that forwards the requests.
+    via: Option<Address>,
     authorization: Option<HeaderValue>,
     deadlines: Deadlines,
     encryption: Option<Encryption>,
@@ -92,6 +97,7 @@ impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Client")
             .field("address", &self.address.text)
+            .field("via", &self.via)
             .field("authorized", &self.authorization.is_some())
             .field("encrypted", &self.encryption.is_some())
             .field("persistent", &self.persistent.is_some())
@@ -106,6 +112,7 @@ impl Client {
         let (host, port) = split_host_port(address).ok_or_else(|| ClientError::Address(address.to_owned()))?;
         Ok(Self {
             address: Address { text: address.to_owned(), host: host.to_owned(), port },
+            via: None,
             authorization: None,
             deadlines: Deadlines::default(),
             encryption: None,
@@ -126,7 +133,7 @@ impl Client {
 
     /// Connects now, and sends all requests over that connection. As with [`Client::over`], it does not reconnect.
     pub async fn connected(self) -> Result<Self, ClientError> {
-        let stream = connect(&self.address, self.encryption.as_ref(), self.deadlines.connect).await?;
+        let stream = connect(self.first_hop(), self.encryption.as_ref(), self.deadlines.connect).await?;
         let connection =
             Connection::open(stream, Label { address: &self.address.text, request: "the first request" }).await?;
         Ok(Self { persistent: Some(Arc::new(Mutex::new(connection))), ..self })
@@ -139,7 +146,22 @@ impl Client {
         self
     }
 
-    /// Sends the user name and password with requests that change something.
+    /// Reads through the agent on this host, for a user who has no credential.
+    #[must_use]
+    pub fn via_local_agent(self) -> Self {
+        let (host, port) = ("127.0.0.1", self.address.port);
+        Self {
+            via: Some(Address { text: format!("{host}:{port}"), host: host.to_owned(), port }),
+            encryption: None,
+            ..self
+        }
+    }
+
+    fn first_hop(&self) -> &Address {
+        self.via.as_ref().unwrap_or(&self.address)
+    }
+
+    /// Sends the user name and password with each request.
     #[must_use]
     pub fn with_credentials(mut self, username: &str, password: &str) -> Self {
         let encoded = STANDARD.encode(format!("{username}:{password}"));
@@ -240,7 +262,7 @@ impl Client {
         let (address, request) = (self.address.text.clone(), format!("{method} {path}"));
         let label = Label { address: &address, request: &request };
         let message = self.request(method, path, Bytes::new())?;
-        let stream = connect(&self.address, self.encryption.as_ref(), self.deadlines.connect).await?;
+        let stream = connect(self.first_hop(), self.encryption.as_ref(), self.deadlines.connect).await?;
         let refusal =
             Connection::open(stream, label).await?.download(message, label, self.deadlines.change, limit, sink).await?;
         match refusal {
@@ -421,6 +443,11 @@ impl Client {
         Ok(response.status)
     }
 
+    /// `GET` of a status document, without parsing it.
+    pub async fn document(&self, path: &str) -> Result<Bytes, ClientError> {
+        Ok(self.call(Method::GET, path, Bytes::new(), self.deadlines.complete).await?.body)
+    }
+
     async fn read<T>(&self, path: &str, parse: fn(&[u8]) -> Result<T, WireError>) -> Result<T, ClientError> {
         let within = self.deadlines.read;
         let response = self.call(Method::GET, path, Bytes::new(), within).await?;
@@ -478,15 +505,18 @@ impl Client {
         let host =
             HeaderValue::from_str(&self.address.text).map_err(|_| ClientError::Address(self.address.text.clone()))?;
         let headers = request.headers_mut();
+        if self.via.is_some() {
+            headers.insert(FORWARD_HEADER, host.clone());
+        }
         headers.insert(HOST, host);
         if self.persistent.is_none() {
             headers.insert(CONNECTION, HeaderValue::from_static("close"));
         }
         if changes {
             headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-            if let Some(authorization) = &self.authorization {
-                headers.insert(AUTHORIZATION, authorization.clone());
-            }
+        }
+        if let Some(authorization) = &self.authorization {
+            headers.insert(AUTHORIZATION, authorization.clone());
         }
         Ok(request)
     }
@@ -503,7 +533,8 @@ impl Client {
             })
             .await
         } else {
-            let stream = connect(&self.address, self.encryption.as_ref(), self.deadlines.connect.min(within)).await?;
+            let stream =
+                connect(self.first_hop(), self.encryption.as_ref(), self.deadlines.connect.min(within)).await?;
             timeout_at(deadline, async { Connection::open(stream, label).await?.send(request, label).await }).await
         };
         response.map_err(|_| ClientError::Timeout {

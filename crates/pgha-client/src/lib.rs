@@ -7,12 +7,13 @@ mod client;
 mod connection;
 mod error;
 mod fingerprint;
+pub mod read_only;
 pub mod scram;
 pub mod tls;
 mod transport;
 
 pub use catch_up::CatchUp;
-pub use client::{Answer, Client, Deadlines, Patched};
+pub use client::{Answer, Client, Deadlines, FORWARD_HEADER, Patched};
 pub use error::ClientError;
 pub use fingerprint::fingerprint;
 pub use tls::Encryption;

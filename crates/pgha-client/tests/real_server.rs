@@ -65,7 +65,7 @@ async fn documents_are_read() {
     assert_eq!(status.state.as_str(), "running");
     let request = request.await.unwrap();
     assert!(request.starts_with("GET /patroni HTTP/1.1\r\n"), "{request}");
-    assert!(!request.contains("authorization"), "a password was sent without need: {request}");
+    assert!(request.contains("authorization: Basic dTpw\r\n"), "{request}");
 }
 
 #[tokio::test]

@@ -50,7 +50,7 @@ fn describe(port: &Port) -> (&'static str, &'static str) {
         6434 => ("HAProxy's drain service; with `[pooler]`", "mutual TLS"),
         16432 | 16433 => ("HAProxy, for its PgBouncer; with `[pooler]`", "listens on loopback"),
         7000 => ("HAProxy statistics and metrics", "TLS, a password and `stats_networks`; read-only"),
-        8008 => ("REST API", "TLS; changes need a password or an agent certificate"),
+        8008 => ("REST API", "TLS; all but health checks need a [password or a certificate](rest.md#access)"),
         8432 => ("pgBackRest", "mutual TLS"),
         2181 => ("ZooKeeper; only as [legacy access](../guides/upgrade.md#close-the-legacy-access)", "none"),
         2281 => ("ZooKeeper", "mutual TLS with the ZooKeeper CA; ACLs on the cluster's znodes"),

@@ -282,6 +282,9 @@ fn prometheus_accepts_what_is_printed_and_only_a_private_file_has_the_password()
         (password.clone(), 0o600)
     );
     assert!(![printed, site.read("out/main/scrape.yml")].iter().any(|text| text.contains(&password)));
+    let secrets: toml::Table = toml::from_str(&site.read("a.secrets.toml")).unwrap();
+    let read_only = pgha_client::read_only::password(secrets["rest_password"].as_str().unwrap());
+    assert_eq!((site.read("out/main/agents.password"), site.mode("out/main/agents.password")), (read_only, 0o600));
     assert_eq!(site.read("out/main/ca.crt"), site.read("a.pki/ca.crt"));
     assert!(site.read("out/main/agents.yml").contains("192.0.2.1:8008"));
     assert!(site.read("out/main/balancers.yml").contains("192.0.2.9:7000"));

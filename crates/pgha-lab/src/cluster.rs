@@ -15,9 +15,9 @@ use serde::Deserialize;
 use crate::{
     error::{Error, Result},
     host::Host,
-    http,
     lab::Lab,
     metrics::Metrics,
+    rest,
     sql::{Rows, Server},
     wait::until,
 };
@@ -28,7 +28,6 @@ pub const HOSTS: [&str; 4] = ["db1", "db2", "db3", BALANCER];
 pub const DATABASES: [&str; 3] = ["db1", "db2", "db3"];
 /// The one with the balancer and the archive.
 pub const BALANCER: &str = "lb1";
-const AGENT_PORT: u16 = 8008;
 
 /// One of the secrets that the installer keeps beside its inventory.
 pub fn secret(secrets: &Path, name: &str) -> Result<String> {
@@ -176,20 +175,17 @@ impl<'a> Cluster<'a> {
     /// What every agent's metrics say, in the order of [`DATABASES`]; `None` of one that does not answer.
     pub fn metrics(&self) -> Result<Vec<Option<Metrics>>> {
         self.every_agent(|agent| {
-            let answer = http::get(agent, "/metrics", ANSWER).ok().filter(|answer| answer.status == 200)?;
+            let answer = rest::get(agent, "/metrics", ANSWER).ok().filter(|answer| answer.status == 200)?;
             Some(Metrics::parse(&answer.body))
         })
     }
 
-    /// Does the same with the address of every agent at once; the answers are in the order of [`DATABASES`].
-    fn every_agent<T: Send>(&self, work: impl Fn(SocketAddr) -> T + Sync) -> Result<Vec<T>> {
-        let agents = DATABASES
-            .into_iter()
-            .map(|name| Ok(SocketAddr::from((self.lab.host(name)?.address(), AGENT_PORT))))
-            .collect::<Result<Vec<_>>>()?;
+    /// Does the same with every database host at once; the answers are in the order of [`DATABASES`].
+    fn every_agent<T: Send>(&self, work: impl Fn(&Host) -> T + Sync) -> Result<Vec<T>> {
+        let agents = DATABASES.into_iter().map(|name| self.lab.host(name)).collect::<Result<Vec<_>>>()?;
         Ok(thread::scope(|scope| {
             let work = &work;
-            let threads: Vec<_> = agents.into_iter().map(|agent| scope.spawn(move || work(agent))).collect();
+            let threads: Vec<_> = agents.iter().map(|agent| scope.spawn(move || work(agent))).collect();
             let join = |thread: thread::ScopedJoinHandle<'_, T>| match thread.join() {
                 Ok(answer) => answer,
                 Err(panic) => std::panic::resume_unwind(panic),
@@ -246,8 +242,8 @@ pub fn journals(lab: &Lab, lines: usize) -> String {
 }
 
 /// Whether the agent's host is the primary, or a replica; `None` when it is neither or does not answer.
-fn is_primary(agent: SocketAddr) -> Option<bool> {
-    let says = |path| http::get(agent, path, ANSWER).map(|answer| answer.status == 200);
+fn is_primary(agent: &Host) -> Option<bool> {
+    let says = |path| rest::get(agent, path, ANSWER).map(|answer| answer.status == 200);
     // A host that does not answer once is not asked again.
     match says("/primary") {
         Ok(true) => Some(true),
@@ -257,7 +253,7 @@ fn is_primary(agent: SocketAddr) -> Option<bool> {
 }
 
 /// The complete cluster as this agent sees it, or what it sees instead.
-fn complete(agent: SocketAddr) -> Result<Complete, String> {
+fn complete(agent: &Host) -> Result<Complete, String> {
     #[derive(Deserialize)]
     struct View {
         members: Vec<Member>,
@@ -268,7 +264,7 @@ fn complete(agent: SocketAddr) -> Result<Complete, String> {
         role: String,
         state: String,
     }
-    let answer = http::get(agent, "/cluster", ANSWER).map_err(|error| error.to_string())?;
+    let answer = rest::get(agent, "/cluster", ANSWER).map_err(|error| error.to_string())?;
     let view: View = serde_json::from_str(&answer.body).map_err(|error| format!("{error}: {}", answer.body))?;
     let one = |role: &str, state: &str| {
         let found: Vec<_> = view.members.iter().filter(|member| member.role == role && member.state == state).collect();

@@ -30,14 +30,19 @@ pub struct Answer {
 
 /// Asks a server on the lab's network, by TLS where it answers nothing in clear; each exchange ends within `limit`.
 pub fn get(server: SocketAddr, path: &str, limit: Duration) -> Result<Answer> {
-    let ask = || match ask(server, path, limit, false)? {
-        Answer { status: 403, .. } => ask(server, path, limit, true),
+    get_with(server, path, "", limit)
+}
+
+/// The same with more `headers`, each of which ends its line.
+pub(crate) fn get_with(server: SocketAddr, path: &str, headers: &str, limit: Duration) -> Result<Answer> {
+    let ask = || match ask(server, path, headers, limit, false)? {
+        Answer { status: 403, .. } => ask(server, path, headers, limit, true),
         answer => Ok(answer),
     };
     netns::within(ask)?.map_err(|source| Error::Io { what: format!("GET http://{server}{path}"), source })
 }
 
-fn ask(server: SocketAddr, path: &str, limit: Duration, encrypted: bool) -> io::Result<Answer> {
+fn ask(server: SocketAddr, path: &str, headers: &str, limit: Duration, encrypted: bool) -> io::Result<Answer> {
     let end = Instant::now() + limit;
     let mut socket = TcpStream::connect_timeout(&server, limit)?;
     let left = |end: Instant| {
@@ -54,7 +59,7 @@ fn ask(server: SocketAddr, path: &str, limit: Duration, encrypted: bool) -> io::
         None => Box::new(&mut socket),
     };
     // Version 1.0: the answer ends where the connection does.
-    write!(stream, "GET {path} HTTP/1.0\r\nHost: {server}\r\nConnection: close\r\n\r\n")?;
+    write!(stream, "GET {path} HTTP/1.0\r\nHost: {server}\r\n{headers}Connection: close\r\n\r\n")?;
     let mut text = Vec::new();
     let mut part = [0; 8192];
     loop {

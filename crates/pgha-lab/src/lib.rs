@@ -42,6 +42,7 @@ pub mod peer;
 pub mod quickstart;
 pub mod release;
 pub mod requirements;
+pub mod rest;
 pub mod site_link;
 pub mod sql;
 pub mod undisturbed;

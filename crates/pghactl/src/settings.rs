@@ -26,12 +26,11 @@ struct Document {
     /// Nobody is asked in clear.
     #[serde(default)]
     encrypted: bool,
-    /// A certificate with its key, for agents that answer nobody without one. Whoever may not read it does without.
+    /// A certificate with its key. A user who can read neither it nor the password is served by the agent on this host.
     certificate: Option<PathBuf>,
 }
 
 /// Which cluster, which agents, and where the password is.
-#[derive(Debug)]
 pub(crate) struct Settings {
     /// The cluster that must answer, if it is known.
     pub(crate) cluster: Option<String>,
@@ -39,6 +38,10 @@ pub(crate) struct Settings {
     pub(crate) agents: Vec<Client>,
     secrets_file: PathBuf,
     encryption: Option<Encryption>,
+    /// The password, if this user can read it.
+    login: Option<Credentials>,
+    /// This user can read none of the host's credentials.
+    is_anonymous: bool,
 }
 
 /// The two values that pghactl reads in `secrets.toml`.
@@ -77,25 +80,33 @@ impl Settings {
                 problem: "`agents` is empty: list at least one, such as agents = [\"db1:8008\"]".to_owned(),
             });
         }
-        let authority = file.authority.as_deref().map(|authority| {
-            let own = file.certificate.as_deref().filter(|path| fs::File::open(path).is_ok());
-            tls::client(authority, own.map(|path| (path, path)))
-        });
+        let own = file.certificate.as_deref().filter(|path| fs::File::open(path).is_ok());
+        let authority = file.authority.as_deref().map(|authority| tls::client(authority, own.map(|path| (path, path))));
         let config = authority.transpose().map_err(|error| Failure::Usage(error.to_string()))?;
-        let encryption = config.map(|config| Encryption { config: config.into(), required: file.encrypted });
-        let agents = addresses.iter().map(|address| Ok(Client::new(address)?.encrypted(encryption.clone())));
-        Ok(Self {
+        let mut settings = Self {
             // Agents given by hand may belong to another cluster than the one this host is part of.
             cluster: file.cluster.filter(|_| cli.agent.is_empty()),
-            agents: agents.collect::<Result<_, ClientError>>().map_err(|error| Failure::Usage(error.to_string()))?,
+            agents: Vec::new(),
             secrets_file: file.secrets_file.unwrap_or_else(|| DEFAULT_SECRETS.into()),
-            encryption,
-        })
+            encryption: config.map(|config| Encryption { config: config.into(), required: file.encrypted }),
+            login: None,
+            is_anonymous: false,
+        };
+        settings.login = settings.credentials().ok();
+        settings.is_anonymous = file.certificate.is_some() && own.is_none() && settings.login.is_none();
+        let agents: Result<_, ClientError> = addresses.iter().map(|address| settings.client(address)).collect();
+        settings.agents = agents.map_err(|error| Failure::Usage(error.to_string()))?;
+        Ok(settings)
     }
 
     /// The agent at an address.
     pub(crate) fn client(&self, address: &str) -> Result<Client, ClientError> {
-        Ok(Client::new(address)?.encrypted(self.encryption.clone()))
+        let client = Client::new(address)?.encrypted(self.encryption.clone());
+        Ok(match &self.login {
+            Some(login) => login.give_to(client),
+            None if self.is_anonymous => client.via_local_agent(),
+            None => client,
+        })
     }
 
     /// The password for calls that change something.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use pgha_core::diagnostics::finding::Finding;
 use pgha_core::observation::{Postgres, SynchronousCommit};
+use pgha_core::postgres::parameters::secret;
 use pgha_core::types::name::SlotName;
 use pgha_core::types::time::{Instant, Millis};
 use pgha_core::wire::{ClusterConfig, SynchronousMode};
@@ -150,7 +151,8 @@ impl SettingsTracker {
         let refused =
             |name: &str| self.validated.iter().any(|validated| validated.unfit.iter().any(|it| it.name == name));
         let waits = self.altered.iter().filter(|it| it.waits && !refused(&it.name));
-        let waits = waits.map(|it| Finding::AlterSystem { setting: it.name.clone(), value: it.value.clone() });
+        let waits = waits
+            .map(|it| Finding::AlterSystem { setting: it.name.clone(), value: secret::shown(&it.name, &it.value) });
         let found = self.found.iter().cloned().chain(waits).chain(unmade_slots(input, config));
         let synchronous = config.is_some_and(|config| config.settings().synchronous_mode != SynchronousMode::Off);
         let weak = self.given.iter().filter_map(|given| given.finding(synchronous));

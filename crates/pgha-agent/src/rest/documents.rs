@@ -1,10 +1,12 @@
-//! The read-only status endpoints. None of them needs a password.
+//! The read-only status endpoints.
 
+use axum::Extension;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use pgha_core::wire::rest::{ClusterDocs, ClusterView};
 
+use super::access::Clearance;
 use super::api::{Api, Now, json, text_of};
 use super::metrics;
 use super::pgha_status::pgha_status;
@@ -56,9 +58,10 @@ pub(super) async fn history(Now(published): Now) -> Response {
     json(&*published.documents.history)
 }
 
-pub(super) async fn config(Now(published): Now) -> Response {
+pub(super) async fn config(Now(published): Now, Extension(clearance): Extension<Clearance>) -> Response {
     match published.documents.config.as_ref() {
-        Some(config) => json(config.raw()),
+        Some(config) if clearance == Clearance::Everything => json(config.raw()),
+        Some(config) => json(&config.without_secrets()),
         None => StatusCode::BAD_GATEWAY.into_response(),
     }
 }

@@ -14,7 +14,7 @@ use pgha_core::wire::rest::{SiteStatus, Xlog};
 use pgha_core::wire::{MemberRole, MemberState, Mode, SynchronousMode};
 use pgha_host::clock;
 
-use super::access::tls_required;
+use super::access::{Clearance, tls_required};
 use super::api::{Api, text_of};
 use super::peer_identity::PeerIdentity;
 use crate::ha_loop::{StatusSnapshot, leader_position};
@@ -119,6 +119,9 @@ pub(super) async fn answer<B>(
         Some(Balancer::LetsClientsStay) if published.is_stopping() || may_resume => StatusCode::NOT_FOUND,
         _ => StatusCode::SERVICE_UNAVAILABLE,
     };
+    if Clearance::of(api, peer, request.headers()) == Clearance::Checks {
+        return status.into_response();
+    }
     let mut response = if *request.method() == Method::GET {
         text_of(status, published.status_text.clone())
     } else {

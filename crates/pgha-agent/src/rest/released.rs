@@ -33,7 +33,7 @@ use crate::monitors::staleness::Staleness;
 const CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
 /// A running standby with a reason, a finding and a ZooKeeper server, so that every metric has a sample.
-fn standby(dir: &Path) -> Api {
+pub(super) fn standby(dir: &Path) -> Api {
     let secrets = "superuser_password = 'a'\nreplication_password = 'b'\nrewind_password = 'c'\n\
                    rest_username = 'd'\nrest_password = 'e'\n";
     std::fs::write(dir.join("secrets"), secrets).unwrap();

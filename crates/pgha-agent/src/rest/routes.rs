@@ -1,37 +1,40 @@
 //! The routing table of the REST API. Health checks are matched earlier, in [`super::health`].
 
+use axum::extract::DefaultBodyLimit;
 use axum::routing::{MethodRouter, get, options, patch, post};
 use axum::{Router, middleware};
 
 use super::api::Api;
 use super::{
-    access, adoption, backup_request, backups, configuration, continue_alone, documents, failsafe, health, lost_hosts,
-    page, pooler, restart, restore, restore_point, site, source, switchover, unlogged, upgrade, upgrade_files, wal,
-    witness,
+    access, adoption, backup_request, backups, body_limit, configuration, continue_alone, documents, failsafe, forward,
+    health, lost_hosts, page, pooler, restart, restore, restore_point, site, source, switchover, unlogged, upgrade,
+    upgrade_files, wal, witness,
 };
 
 /// All routes except the health checks.
 pub(super) fn router(api: Api) -> Router {
-    let documents = [
+    let forwarded = [
         ("/patroni", get(documents::patroni)),
         ("/pgha", get(documents::pgha)),
-        ("/pgha/backup", get(backup_request::status)),
         ("/pgha/backups", get(backups::backups)),
         ("/pgha/restore-test", get(backups::restore_test)),
-        ("/pgha/wal", get(wal::file)),
         ("/pgha/discarded", get(documents::discarded)),
         ("/pgha/unanalyzed", get(documents::unanalyzed)),
-        ("/pgha/lost-hosts", get(lost_hosts::lost_hosts)),
         ("/pgha/unlogged", get(unlogged::unlogged)),
         ("/pgha/restore", get(restore::status)),
         ("/pgha/site", get(site::report)),
-        ("/pgha/site/primary", get(adoption::check).options(adoption::check)),
         ("/pgha/upgrade", get(upgrade::status)),
-        ("/witness", options(witness::probe)),
         ("/cluster", get(documents::cluster)),
+        ("/history", get(documents::history)),
+    ];
+    let documents = [
+        ("/pgha/backup", get(backup_request::status)),
+        ("/pgha/wal", get(wal::file)),
+        ("/pgha/lost-hosts", get(lost_hosts::lost_hosts)),
+        ("/pgha/site/primary", get(adoption::check).options(adoption::check)),
+        ("/witness", options(witness::probe)),
         ("/config", get(documents::config)),
         ("/failsafe", get(documents::failsafe)),
-        ("/history", get(documents::history)),
         ("/metrics", get(documents::metrics)),
     ];
     let changes = [
@@ -55,9 +58,14 @@ pub(super) fn router(api: Api) -> Router {
         ("/pgha/source", post(source::report)),
         ("/pgha/restore", post(restore::request).delete(restore::cancel)),
     ];
-    let changes = routes(changes).route_layer(middleware::from_fn_with_state(api.clone(), access::check));
+    let forwarded = routes(forwarded).route_layer(middleware::from_fn_with_state(api.clone(), forward::to_member));
+    let changes = routes(changes)
+        .route_layer(DefaultBodyLimit::max(body_limit::BYTES))
+        .route_layer(middleware::from_fn(body_limit::check))
+        .route_layer(middleware::from_fn_with_state(api.clone(), access::check));
     let private = middleware::from_fn_with_state(api.clone(), access::private);
     routes(documents)
+        .merge(forwarded)
         .merge(routes(page::routes()))
         .merge(changes)
         .route_layer(private)

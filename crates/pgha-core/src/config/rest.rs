@@ -41,9 +41,9 @@ pub enum Clear {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum VerifyClient {
-    /// No certificate is requested; changes need the password.
+    /// No certificate is requested. Any client may read the status, and changes need the password.
     None,
-    /// A client with an agent's certificate needs no password.
+    /// A certificate from the CA replaces the read-only password, and an agent's certificate the other one.
     #[default]
     Optional,
     /// A client without a certificate from the CA is rejected.

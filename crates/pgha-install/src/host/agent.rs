@@ -2,6 +2,7 @@
 //!
 //! A relay on the host connects an SSH channel to the agent's port on the loopback interface. Every release accepts plaintext
 //! from there, and needs no password for `GET`, so this works at each stage of a change to TLS and of a CA or password rotation.
+//! Without the password, the settings that may be secret are hidden.
 //! All requests share one relay, so a poll starts no process on the host.
 
 use std::time::Duration;

@@ -5,7 +5,7 @@ use std::io;
 
 use pgha_core::diagnostics::finding::Finding;
 use pgha_core::postgres::parameters::start::LIBRARIES;
-use pgha_core::postgres::parameters::{OWNED_PARAMETERS, preload};
+use pgha_core::postgres::parameters::{OWNED_PARAMETERS, preload, secret};
 use pgha_host::files;
 
 use super::bounds::Bounds;
@@ -24,7 +24,7 @@ impl ConfigFiles {
             auto_conf::change(&self.config.postgres.data_dir, &changes)?;
             self.state().undone.extend(validated.unfit.iter().map(|it| Finding::AlterSystemUndone {
                 setting: it.name.clone(),
-                value: it.value.clone(),
+                value: secret::shown(&it.name, &it.value),
                 why: it.why.to_string(),
             }));
         }

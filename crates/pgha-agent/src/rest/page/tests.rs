@@ -244,7 +244,7 @@ async fn every_file_is_read_only_follows_the_tls_rule_and_closes_its_connection(
     let router = Cluster::healthy(dir.path()).router();
     let files = FILES.iter().map(|file| format!("/ui/{}", file.name));
     for path in files.chain(["/ui", "/ui/", "/ui/status"].map(str::to_owned)) {
-        let response = request(&router, "GET", &path, PeerIdentity::Encrypted).await;
+        let response = request(&router, "GET", &path, PeerIdentity::Certified).await;
         assert_eq!(response.status(), StatusCode::OK, "{path}");
         assert_eq!(response.headers()[header::CONNECTION], "close");
         assert!(response.headers()[header::CONTENT_SECURITY_POLICY].as_bytes().starts_with(b"default-src 'none';"));

@@ -5,6 +5,7 @@ use crate::decide::Memory;
 use crate::diagnostics::overrides::Override;
 use crate::observation::{Dcs, Observation, Origin};
 use crate::postgres::parameters::risks::durability_risk;
+use crate::postgres::parameters::secret::shown;
 
 pub(super) fn check(memory: &Memory, observation: &Observation) -> impl Iterator<Item = Finding> {
     let synchronous = match &observation.dcs {
@@ -14,12 +15,12 @@ pub(super) fn check(memory: &Memory, observation: &Observation) -> impl Iterator
     let episodes = memory.overrides.by_setting.iter().map(|(setting, episode)| {
         let (setting, by) = (setting.clone(), episode.by.clone());
         match episode.ended {
-            None => Finding::SettingOverridden { setting, value: episode.value.clone(), by },
+            None => Finding::SettingOverridden { value: shown(&setting, &episode.value), setting, by },
             Some(_) => Finding::SettingWasOverridden { cost: cost(&setting, episode), setting, by },
         }
     });
     let users = observation.settings.iter().filter(|setting| !setting.is_overridden()).flat_map(move |it| {
-        let (setting, value) = (it.name.clone(), it.value.clone());
+        let (setting, value) = (it.name.clone(), shown(&it.name, &it.value));
         let weak = durability_risk(&setting, &value, synchronous).map(|why| Finding::WeakSetting {
             setting: setting.clone(),
             value: value.clone(),

@@ -8,6 +8,7 @@
 //! | [`owned`] | the parameters that pgha manages |
 //! | [`preload`] | how the lists of preloaded libraries add up |
 //! | [`risks`] | valid values that deserve a warning or a refusal |
+//! | [`secret`] | the values that may be secret |
 //! | [`start`] | problems that only a start would reveal, such as conflicting values or missing libraries |
 
 mod built_in;
@@ -17,6 +18,7 @@ mod owned;
 pub mod preload;
 mod refusal;
 pub mod risks;
+pub mod secret;
 pub mod start;
 pub mod value;
 

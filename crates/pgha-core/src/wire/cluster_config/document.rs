@@ -5,7 +5,8 @@ use serde_json::{Map, Value, json};
 
 use super::reader;
 use super::refused::Refused;
-use super::settings::{ClusterSettings, STRICT_BY_DEFAULT};
+use super::settings::{ClusterSettings, PARAMETERS, STRICT_BY_DEFAULT};
+use crate::postgres::parameters::secret::{HIDDEN, may_be_secret};
 use crate::types::time::Millis;
 use crate::wire::codec;
 use crate::wire::error::WireError;
@@ -41,6 +42,25 @@ impl ClusterConfig {
     /// The stored JSON object.
     pub fn raw(&self) -> &Map<String, Value> {
         &self.raw
+    }
+
+    /// The same without what may be secret: the values of such parameters, and of the settings that pgha cannot interpret.
+    pub fn without_secrets(&self) -> Map<String, Value> {
+        self.hide_within("", &self.raw)
+    }
+
+    fn hide_within(&self, prefix: &str, object: &Map<String, Value>) -> Map<String, Value> {
+        let shown = |name: &str, value: &Value| -> Value {
+            let key = format!("{prefix}{name}");
+            let is_unread = self.unused.contains(&key) || self.refused.iter().any(|it| it.key == key);
+            match value {
+                _ if prefix == PARAMETERS && may_be_secret(name) => HIDDEN.into(),
+                Value::String(_) | Value::Array(_) | Value::Object(_) if is_unread => HIDDEN.into(),
+                Value::Object(inner) => self.hide_within(&format!("{key}."), inner).into(),
+                value => value.clone(),
+            }
+        };
+        object.iter().map(|(name, value)| (name.clone(), shown(name, value))).collect()
     }
 
     /// The parsed settings.

@@ -261,3 +261,19 @@ fn a_patch_keeps_what_it_does_not_name() {
         r#"{"zeta":1,"postgresql":{"parameters":{"jit":"on","work_mem":"8MB"},"x":{"y":2}}}"#
     );
 }
+
+#[test]
+fn only_values_that_cannot_be_secret_are_shown_to_readers() {
+    let harmless = r#"{"synchronous_mode":"quorum","slots":{"a":{"database":"b","plugin":"c"}},"postgresql":{"use_slots":true,
+        "parameters":{"Work_Mem":"7MB","shared_preload_libraries":"x","pg_stat_statements.max":100}}}"#;
+    let config = ClusterConfig::parse(harmless.as_bytes()).unwrap();
+    assert_eq!(&config.without_secrets(), config.raw());
+    let secret = r#"{"token":"needle","standby_cluster":{"restore_command":"needle"},"postgresql":{"pg_hba":["needle"],
+        "authentication":{"superuser":{"password":"needle"}},"wal_g":{"command":"needle"},"parameters":{"app.jwt":"needle",
+        "app.pin":4711,"jwt":"needle","SSL_PASSPHRASE_COMMAND":"needle","primary_conninfo":"needle","work_mem":["needle"]}}}"#;
+    let shown = serde_json::to_string(&ClusterConfig::parse(secret.as_bytes()).unwrap().without_secrets()).unwrap();
+    assert!(
+        !shown.contains("needle") && !shown.contains("4711") && shown.contains(r#""app.jwt":"(hidden)""#),
+        "{shown}"
+    );
+}

@@ -2,6 +2,7 @@
 //!
 //! ZooKeeper has no job. Debian builds it without its Prometheus provider, so the agents export each server's state.
 
+use pgha_client::read_only;
 use pgha_core::types::name::ClusterName;
 
 use super::file::{File, Kind, MARKER, quoted};
@@ -15,6 +16,7 @@ pub(super) const CONFIG: &str = "scrape.yml";
 const AGENTS: &str = "agents.yml";
 const BALANCERS: &str = "balancers.yml";
 const CA: &str = "ca.crt";
+pub(super) const AGENTS_PASSWORD: &str = "agents.password";
 const PASSWORD: &str = "haproxy.password";
 const CLIENT_CERTIFICATE: &str = "client.crt";
 const CLIENT_KEY: &str = "client.key";
@@ -40,7 +42,7 @@ impl Scrape<'_> {
     }
 
     /// The configuration comes first, because its header marks the others as replaceable.
-    pub(super) fn files(&self) -> [File; 7] {
+    pub(super) fn files(&self) -> [File; 8] {
         let config = format!("{}scrape_configs:\n{}", self.header(), self.jobs());
         let password = self.secrets.get("haproxy_stats_password");
         let has_balancer = self.has_balancer();
@@ -50,6 +52,7 @@ impl Scrape<'_> {
             (AGENTS, Kind::Public, Some(self.targets(Role::Postgres, REST_PORT, "pgha"))),
             (BALANCERS, Kind::Public, has_balancer.then_some(balancers)),
             (CA, Kind::Public, Some(self.ca.to_owned())),
+            (AGENTS_PASSWORD, Kind::Secret, Some(read_only::password(self.secrets.get("rest_password")))),
             (PASSWORD, Kind::Secret, has_balancer.then(|| password.to_owned())),
             (CLIENT_CERTIFICATE, Kind::Public, self.client.map(|pair| pair.certificate.clone())),
             (CLIENT_KEY, Kind::Secret, self.client.map(|pair| pair.key.clone())),
@@ -65,6 +68,7 @@ impl Scrape<'_> {
             let (certificate, key) = (self.path(CLIENT_CERTIFICATE), self.path(CLIENT_KEY));
             text.push_str(&format!("      cert_file: {certificate}\n      key_file: {key}\n"));
         }
+        text.push_str(&self.login(read_only::USER, AGENTS_PASSWORD));
         // The targets have these labels too, so that `up` has them. Prometheus keeps those, and renames the agents'.
         text.push_str("    metric_relabel_configs:\n      - {action: labeldrop, regex: \"exported_(scope|name)\"}\n");
         if self.has_balancer() {
@@ -72,10 +76,13 @@ impl Scrape<'_> {
             if self.cluster.haproxy.stats_tls {
                 text.push_str(&tls);
             }
-            let password = self.path(PASSWORD);
-            text.push_str(&format!("    basic_auth:\n      username: admin\n      password_file: {password}\n"));
+            text.push_str(&self.login("admin", PASSWORD));
         }
         text
+    }
+
+    fn login(&self, user: &str, file: &str) -> String {
+        format!("    basic_auth:\n      username: {user}\n      password_file: {}\n", self.path(file))
     }
 
     pub(super) fn has_balancer(&self) -> bool {

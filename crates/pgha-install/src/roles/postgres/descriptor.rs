@@ -215,7 +215,7 @@ impl Restarts for Postgres {
     }
 
     fn notices(&self, blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Vec<String> {
-        notices::restarts(blueprint, all)
+        [notices::restarts(blueprint, all), super::leaks::notices(&blueprint.cluster, all)].concat()
     }
 }
 
@@ -256,7 +256,10 @@ impl Reporting for Postgres {
         let Some(member) = blueprint.cluster.with(Role::Postgres).next() else { return Vec::new() };
         let login = format!("ssh {}@{}", member.ssh.user, member.address);
         vec![
-            ("Status page", format!("https://{}/ui", member.endpoint(REST_PORT))),
+            (
+                "Status page",
+                format!("https://{}/ui (`pgha-install monitoring` writes its password)", member.endpoint(REST_PORT)),
+            ),
             ("Members", format!("{login} sudo pghactl list")),
             ("Agent", format!("{login} systemctl status pgha-agent")),
         ]

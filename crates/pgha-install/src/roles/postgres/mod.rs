@@ -10,6 +10,7 @@ mod hooks;
 mod in_place;
 pub(super) mod installed;
 pub(super) mod installed_version;
+mod leaks;
 mod levels;
 pub(super) mod libraries;
 mod memory;

@@ -3,7 +3,7 @@
 use std::{fs, time::Duration};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use pgha_lab::http;
+use pgha_lab::rest;
 use serde_json::Value;
 
 use super::case::{BALANCER_PORT, POSTGRES_PORT, Scene};
@@ -150,7 +150,7 @@ pub(super) fn standby(scene: &Scene<'_>) -> Result<&'static str> {
 
 /// A request to Patroni or the agent, which must return 200.
 pub(super) fn get(scene: &Scene<'_>, host: &str, path: &str) -> Result<Value> {
-    let answer = http::get((scene.host(host)?.address(), 8008).into(), path, Duration::from_secs(2))?;
+    let answer = rest::get(&scene.host(host)?, path, Duration::from_secs(2))?;
     ensure!(answer.status == 200, "{path} on {host} returns {}", answer.status);
     Ok(serde_json::from_str(&answer.body)?)
 }

@@ -216,7 +216,7 @@ fn bind_password(site: &Site<'_>) -> Result<String> {
         let found = feed(&host, "bash", &files)?;
         ensure!(found.text.trim() == "/etc/pgha/ldap-bind.conf", "{name} has the bind password in:\n{}", found.text);
         ensure!(host.run("stat -c '%a %U:%G' /etc/pgha/ldap-bind.conf")?.trim() == "640 root:postgres");
-        let rest = "for path in patroni cluster config pgha metrics; do curl -sSk https://127.0.0.1:8008/$path; done";
+        let rest = "for path in patroni cluster config pgha metrics; do curl -sSk --cert /etc/pgha/tls/agent.pem https://127.0.0.1:8008/$path; done";
         let shown = host.run(&format!("journalctl --no-pager --output=cat; {rest}"))?;
         ensure!(shown.contains("@/etc/pgha/ldap-bind.conf"), "{name} has not logged the rule");
         ensure!(!shown.contains(NEEDLE), "{name} shows the bind password in its journal or its REST API");

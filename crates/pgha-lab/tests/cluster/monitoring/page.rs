@@ -1,13 +1,12 @@
 //! The status page in a real browser: healthy, with markup in a finding, with stale data, and during a failover.
 
-use std::net::SocketAddr;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use pgha_lab::cluster::{Cluster, Complete};
 use pgha_lab::wait::until;
-use pgha_lab::{Direction, Host, faults, http};
+use pgha_lab::{Direction, Host, faults, rest};
 
 use super::browser::Browser;
 use crate::site::Site;
@@ -34,11 +33,16 @@ pub(crate) fn in_browser(site: &Site<'_>) -> Result<String> {
     let members = cluster.await_complete(TIMEOUT)?;
     await_backup(&cluster.host(&members.sync)?)?;
     let host = cluster.host(&members.other)?;
-    let agent = SocketAddr::from((host.address(), REST_PORT));
+    let agent = &host;
     let alone = health_check_times(agent)?;
     let before = resident_kib(&host)?;
 
-    let browser = &mut Browser::open(site.lab, &format!("https://{agent}/ui"))?;
+    let into = site.file("for-browser");
+    let said = site.order("monitoring", &["--into", &into.to_string_lossy()])?;
+    ensure!(said.code == Some(0), "{}", said.text);
+    let password = std::fs::read_to_string(into.join("main/agents.password"))?;
+    let url = format!("https://monitoring:{password}@{}:{REST_PORT}/ui", host.address());
+    let browser = &mut Browser::open(site.lab, &url)?;
     healthy(browser, &members)?;
     browser.evaluate("window.loadedOnce = true")?;
     let one_page = resident_kib(&host)?;
@@ -62,7 +66,7 @@ pub(crate) fn in_browser(site: &Site<'_>) -> Result<String> {
 /// The page would list a backup that completes after it was opened only minutes later.
 fn await_backup(host: &Host) -> Result<()> {
     Ok(until("the first backup", TIMEOUT, || {
-        let body = http::get((host.address(), REST_PORT).into(), "/pgha/backups", TIMEOUT)?.body;
+        let body = rest::get(host, "/pgha/backups", TIMEOUT)?.body;
         Ok(if body.contains("from_lsn") { Ok(()) } else { Err(body) })
     })?)
 }
@@ -151,14 +155,14 @@ fn failover(browser: &mut Browser, cluster: &Cluster<'_>, host: &Host) -> Result
     Ok(verdict)
 }
 
-fn get(agent: SocketAddr, path: &str) -> Result<()> {
-    let response = http::get(agent, path, Duration::from_secs(3))?;
+fn get(agent: &Host, path: &str) -> Result<()> {
+    let response = rest::get(agent, path, Duration::from_secs(3))?;
     ensure!(response.status == 200, "GET {path}: {response:?}");
     Ok(())
 }
 
 /// The median and the maximum, including the TLS handshake.
-fn health_check_times(agent: SocketAddr) -> Result<(Duration, Duration)> {
+fn health_check_times(agent: &Host) -> Result<(Duration, Duration)> {
     let mut times = Vec::new();
     for _ in 0..60 {
         thread::sleep(Duration::from_millis(50));
@@ -172,7 +176,7 @@ fn health_check_times(agent: SocketAddr) -> Result<(Duration, Duration)> {
 }
 
 /// Runs `measure` while threads poll the agent as open pages do.
-fn with_many_pages<T>(agent: SocketAddr, measure: impl FnOnce() -> Result<T>) -> Result<T> {
+fn with_many_pages<T>(agent: &Host, measure: impl FnOnce() -> Result<T>) -> Result<T> {
     let second = Duration::from_secs(1);
     thread::scope(|scope| {
         let poll = move |page: u32| {

@@ -1,7 +1,6 @@
 //! One size of one case: a cluster with any number of members, clients that write throughout, and the figures.
 
 use std::cell::RefCell;
-use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
@@ -9,7 +8,7 @@ use pgha_lab::cluster::Cluster;
 use pgha_lab::sql::{Rows, Server};
 use pgha_lab::wait::until;
 use pgha_lab::workload::{Settings, Workload};
-use pgha_lab::{Host, http};
+use pgha_lab::{Host, rest};
 use serde::Deserialize;
 
 use crate::sections::{Group, Section, print};
@@ -17,7 +16,6 @@ use crate::site::Site;
 
 /// For one operation at the large size.
 pub(super) const LIMIT: Duration = Duration::from_mins(20);
-const AGENT_PORT: u16 = 8008;
 /// Rows that show that writing goes on.
 const ROWS: usize = 50;
 
@@ -95,7 +93,7 @@ impl<'a> Trial<'a> {
         let (primary, synchronous) = until("a healthy cluster", LIMIT, || {
             let mut agreed = None;
             for name in self.members {
-                match self.roles_seen_by((self.cluster.host(name)?.address(), AGENT_PORT).into()) {
+                match self.roles_seen_by(&self.cluster.host(name)?) {
                     Ok(roles) if agreed.as_ref().is_none_or(|it| *it == roles) => agreed = Some(roles),
                     other => return Ok(Err(format!("{name} sees {other:?}"))),
                 }
@@ -105,8 +103,8 @@ impl<'a> Trial<'a> {
         Ok(Roles { primary: self.cluster.host(&primary)?, synchronous: self.cluster.host(&synchronous)? })
     }
 
-    fn roles_seen_by(&self, agent: SocketAddr) -> Result<(String, String), String> {
-        let answer = http::get(agent, "/cluster", Duration::from_secs(1)).map_err(|error| error.to_string())?;
+    fn roles_seen_by(&self, agent: &Host) -> Result<(String, String), String> {
+        let answer = rest::get(agent, "/cluster", Duration::from_secs(1)).map_err(|error| error.to_string())?;
         let View { members } = serde_json::from_str(&answer.body).map_err(|error| error.to_string())?;
         let with_role = |role: &str| members.iter().find(|it| it.role == role).map(|it| it.name.clone());
         let streaming = members.iter().filter(|it| it.state == "streaming").count();

@@ -3,7 +3,7 @@
 use std::{fs, path::Path, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};
-use pgha_lab::{Host, cluster, http, release, site_link::SiteLink, sql::Server};
+use pgha_lab::{Host, cluster, http, release, rest, site_link::SiteLink, sql::Server};
 use serde_json::Value;
 
 use crate::pooler::setup::WRITE_PORT;
@@ -142,7 +142,7 @@ impl<'a> Sites<'a> {
 
     /// A request to a member's agent.
     pub(super) fn get(&self, member: &str, path: &str) -> Result<http::Answer> {
-        Ok(http::get((self.host(member)?.address(), 8008).into(), path, Duration::from_secs(2))?)
+        Ok(rest::get(&self.host(member)?, path, Duration::from_secs(2))?)
     }
 
     pub(super) fn json(&self, member: &str, path: &str) -> Result<Value> {

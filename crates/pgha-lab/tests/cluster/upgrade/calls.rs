@@ -63,7 +63,7 @@ fn calls() -> Vec<Call> {
                 curl("-X OPTIONS", host, path);
             }
             for path in DOCUMENTS {
-                curl("", host, path);
+                curl("-u \"$REST\"", host, path);
             }
         }
         let patch = |json: &str| format!("-u \"$REST\" -X PATCH -d '{json}'");

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use pgha_core::diagnostics::finding::{Finding, Place};
 use pgha_core::postgres::parameters::Refusal;
+use pgha_core::postgres::parameters::secret;
 
 /// Settings of `postgresql.conf`: by name, values as they were given.
 pub(super) type Settings = BTreeMap<String, String>;
@@ -47,7 +48,7 @@ impl ValidatedSettings {
         });
         let unfit = self.unfit.iter().map(|it| Finding::AlterSystemRefused {
             setting: it.name.clone(),
-            value: it.value.clone(),
+            value: secret::shown(&it.name, &it.value),
             why: it.why.to_string(),
         });
         let others = self.others.iter().map(|why| Finding::StartRefused { why: why.to_string() });

@@ -13,7 +13,8 @@ const TIMEOUT_MS = 3000;
 let last = null;
 
 async function fetchStatus() {
-  const response = await fetch("/ui/status", { signal: AbortSignal.timeout(TIMEOUT_MS) });
+  // A relative URL would inherit a password from the address bar, which fetch refuses.
+  const response = await fetch(`${location.origin}/ui/status`, { signal: AbortSignal.timeout(TIMEOUT_MS) });
   if (!response.ok) throw new Error(`HTTP ${response.status}: ${await response.text()}`);
   return response.json();
 }
