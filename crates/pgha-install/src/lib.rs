@@ -24,6 +24,7 @@ pub mod cli;
 mod commands;
 pub mod credentials;
 pub mod engine;
+mod gitignore;
 pub mod host;
 pub mod inventory;
 pub mod output;

@@ -63,7 +63,7 @@ fn an_unreachable_host_is_status_1_and_leaves_its_log_alone() {
     assert_eq!(output.status.code(), Some(1), "{said}");
     assert!(said.contains("a: connect: cannot connect to 127.0.0.1 port 1"), "{said}");
     assert!(said.contains("try: "), "{said}");
-    assert_eq!(left_behind(directory.path()), ["cluster.log", "cluster.toml"]);
+    assert_eq!(left_behind(directory.path()), [".gitignore", "cluster.log", "cluster.toml"]);
     let output =
         run(directory.path(), INVENTORY, &["--programs", programs.path().to_str().unwrap(), "--plan", "--json"]);
     let events = String::from_utf8(output.stdout).unwrap();
@@ -144,7 +144,7 @@ fn reclaim_writes_nothing_without_a_host() {
         let errors = String::from_utf8(output.stderr).unwrap();
         assert!(output.status.code() == Some(status) && errors.contains(message), "{arguments:?}: {errors}");
     }
-    assert_eq!(left_behind(directory.path()), ["cluster.log", "cluster.toml"]);
+    assert_eq!(left_behind(directory.path()), [".gitignore", "cluster.log", "cluster.toml"]);
 }
 
 #[test]

@@ -361,3 +361,55 @@ fn a_request_that_cannot_work_writes_nothing() {
     }
     site.run("a.toml --from 10.1.0.1", 0);
 }
+
+/// The files that `git add -A` stages.
+fn staged(site: &Site) -> String {
+    let script =
+        "export GIT_CONFIG_GLOBAL=/dev/null; rm -rf .git && git init -q --template= && git add -A && git ls-files";
+    output(Command::new("sh").args(["-c", script]).env_clear().env("PATH", "/usr/bin:/bin"), site.0.path(), 0)
+}
+
+#[test]
+fn git_stages_no_credential_nor_a_copy_of_one() {
+    let site = Site::new();
+    let own = b"# caf\xE9\r\n!*.toml\r\nnotes.txt";
+    fs::write(site.path(".gitignore"), own).unwrap();
+    site.install("a.toml", "[rest]\nverify_client = 'required'\n");
+    site.run("a.toml", 0);
+    let copies = "for copy in a.secrets.toml.old a.secrets.toml~ .a.secrets.toml.swp .tmpA1b2C3 notes.txt; do \
+                  cp a.secrets.toml $copy; done; cp -r a.pki copy; tar cf a.pki.tar a.pki";
+    output(Command::new("sh").args(["-c", copies]), site.0.path(), 0);
+    let expected = ".gitignore a.toml out/main/.gitignore out/main/agents.yml out/main/balancers.yml out/main/ca.crt \
+                    out/main/client.crt out/main/scrape.yml out/pgha.dashboard.json out/pgha.rules.yml ";
+    assert_eq!(staged(&site).replace('\n', " "), expected);
+
+    let written = fs::read(site.path(".gitignore")).unwrap();
+    site.install("b.toml", "");
+    assert!(written.starts_with(own) && fs::read(site.path(".gitignore")).unwrap() == written);
+}
+
+#[test]
+fn a_run_protects_the_files_that_an_earlier_version_wrote() {
+    let (site, name) = (Site::new(), "#a [1].toml");
+    site.install(name, "");
+    let earlier = "mkdir out; cp *.secrets.toml out/haproxy.password; touch other.log '#a [1].log.old'; \
+                   find . -name .gitignore -delete";
+    output(Command::new("sh").args(["-c", earlier]), site.0.path(), 0);
+    // A port of this test's own, which closes each connection.
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    std::thread::spawn(move || listener.incoming().for_each(drop));
+    let text = format!(
+        "ssh = {{ port = {port}, known_hosts = '{}' }}\n\
+         hosts = [{{ name = 'db1', address = '127.0.0.1', roles = ['postgres', 'zookeeper', 'archive'] }}]",
+        site.path("known_hosts").display()
+    );
+    fs::write(site.path(name), text).unwrap();
+    let programs = tempfile::tempdir().unwrap();
+    for program in ["pgha-agent", "pgha-guard", "pghactl"] {
+        std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_pgha-install"), programs.path().join(program)).unwrap();
+    }
+    let mut command = Command::new(env!("CARGO_BIN_EXE_pgha-install"));
+    output(command.arg(name).arg("--programs").arg(programs.path()), site.0.path(), 1);
+    assert_eq!(staged(&site), format!("{name}\n.gitignore\nother.log\n"));
+}

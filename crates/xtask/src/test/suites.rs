@@ -14,9 +14,10 @@ use pgha_lab::release::Debian;
 use crate::{packages, shell};
 
 /// For the tests that run real servers, and scripts for hosts, on this machine.
-const SERVERS: [&str; 11] = [
+const SERVERS: [&str; 12] = [
     "curl",
     "default-jre-headless",
+    "git",
     "haproxy",
     "iproute2",
     "nftables",

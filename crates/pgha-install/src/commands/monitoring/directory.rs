@@ -10,6 +10,7 @@ use serde::Serialize;
 use super::file::{File, Kind, MARKER};
 use crate::atomic_file;
 use crate::commands::support::error::CommandError;
+use crate::gitignore;
 use crate::resource::diff;
 
 /// The changes to the directory.
@@ -78,6 +79,7 @@ impl FileUpdate<'_> {
         if self.file.kind == Kind::Secret {
             // Prometheus must still be able to read it after root has rewritten it.
             let owner = fs::metadata(&self.path).or_else(|_| fs::metadata(parent))?.uid();
+            gitignore::credentials_beside(&self.path)?;
             atomic_file::private(&self.path, content.as_bytes())?;
             return lchown(&self.path, Some(owner), None);
         }

@@ -10,6 +10,7 @@ use super::prompts::{Answer, Prompts};
 use crate::engine::interrupt::Interrupt;
 use crate::engine::outcome::Outcome;
 use crate::engine::stages::{self, Hosts, RunOptions};
+use crate::gitignore;
 use crate::inventory::model::{Cluster, Host};
 use crate::output::Reporter;
 use crate::output::event::{Event, Failure};
@@ -189,6 +190,7 @@ impl Context {
             let log = self.options.inventory.with_extension("log");
             let failed = |error| CommandError::Failed(format!("cannot open the log {}: {error}", log.display()));
             reporter.log_to(&log).map_err(failed)?;
+            gitignore::log_and_credentials(&log).map_err(CommandError::failed)?;
         }
         Ok(reporter)
     }
