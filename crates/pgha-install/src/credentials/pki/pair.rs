@@ -61,10 +61,9 @@ pub(super) fn read_file(path: &Path) -> Result<Option<String>, PkiError> {
     }
 }
 
-/// Creates a directory that only its owner can enter, and that git ignores.
+/// Creates a directory that only its owner can enter.
 pub(crate) fn make_private(directory: &Path) -> io::Result<()> {
     use std::os::unix::fs::DirBuilderExt as _;
 
-    std::fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-    crate::gitignore::everything_in(directory)
+    std::fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)
 }

@@ -10,6 +10,7 @@ use super::pair::{Pair, make_private};
 use super::subject::{RENEW, Subject};
 use super::x509;
 use crate::atomic_file;
+use crate::gitignore;
 
 /// Whether a subject has a certificate from the external CA.
 pub(super) enum Signed {
@@ -41,6 +42,7 @@ impl Signed {
         };
         let request = subject.params().and_then(|params| params.serialize_request(&key)?.pem()).map_err(crypto)?;
         make_private(path("key").parent().unwrap_or(directory)).map_err(io)?;
+        gitignore::everything_in(directory).map_err(io)?;
         atomic_file::private(&path("key"), key.serialize_pem().as_bytes()).map_err(io)?;
         std::fs::write(path("csr"), request).map_err(io)?;
         Ok(kept.map_or(Self::No, Self::Soon))

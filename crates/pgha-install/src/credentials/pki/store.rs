@@ -11,6 +11,7 @@ use super::rotation::Rotation;
 use super::sites;
 use super::subject::{CertificateKind, Subject};
 use crate::atomic_file;
+use crate::gitignore;
 use crate::inventory::model::{Cluster, Host};
 
 /// The hosts' certificates, and the CAs that signed them.
@@ -58,6 +59,7 @@ impl Pki {
         for file in self.pairs.keys().map(|name| self.directory.join(name)) {
             make_private(file.parent().unwrap_or(&self.directory)).map_err(io)?;
         }
+        make_private(&self.directory).and_then(|()| gitignore::everything_in(&self.directory)).map_err(io)?;
         self.pairs.iter().try_for_each(|(name, pair)| pair.write(&self.directory, name)).map_err(io)
     }
 

@@ -10,6 +10,7 @@ use crate::atomic_file;
 use crate::credentials::copies::{Copies, Disagreement};
 use crate::credentials::pki::{Authority, PkiError, ReclaimedCa, make_private};
 use crate::credentials::secrets::{INSTALLATION, ReclaimedSecrets, SecretsError};
+use crate::gitignore;
 use crate::inventory::model::{Cluster, Host};
 use crate::roles::holdings::Holdings;
 
@@ -139,6 +140,8 @@ impl ReclaimPlan {
     }
 
     pub(crate) fn apply(&self) -> Result<(), ReclaimError> {
+        let path = &self.secrets.path;
+        gitignore::credentials_beside(path).map_err(|source| ReclaimError::Io { path: path.clone(), source })?;
         self.secrets.save()?;
         for NewFile { path, content } in &self.files {
             let written = path.parent().map_or(Ok(()), make_private).and_then(|()| atomic_file::private(path, content));
