@@ -29,9 +29,12 @@ SELECT hashtextextended(concat(current_setting('server_version'), string_agg(
        coalesce(bool_or(setting::bool) FILTER (WHERE lower(name) = 'default_transaction_read_only'), false)
   FROM pg_file_settings WHERE applied HAVING count(*) > 0";
 
+/// With the privileges on each database, which PostgreSQL checks only at a login.
 const OVERRIDES: &str = "
 SELECT datname::text, rolname::text, hashtextextended((datname, rolname, setconfig)::text, 0)
-  FROM pg_db_role_setting LEFT JOIN pg_database d ON d.oid = setdatabase LEFT JOIN pg_roles r ON r.oid = setrole";
+  FROM pg_db_role_setting LEFT JOIN pg_database d ON d.oid = setdatabase LEFT JOIN pg_roles r ON r.oid = setrole
+UNION ALL
+SELECT datname::text, NULL, hashtextextended((datname, datacl)::text, 0) FROM pg_database WHERE datacl IS NOT NULL";
 
 /// Identifies a set of defaults. It is the same on all members that have the same settings and version.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -93,6 +93,10 @@ fn pair(cluster: &mut Cluster, pairing: Pairing) {
     if cluster.standby_cluster.as_ref().is_some_and(|section| section.inherits_databases) {
         cluster.databases = pairing.cluster.as_ref().map(|other| other.databases.clone()).unwrap_or_default();
         add_locales(&mut cluster.locales, &cluster.databases);
+        cluster
+            .logins
+            .public_databases
+            .extend(pairing.cluster.iter().flat_map(|it| it.logins.public_databases.clone()));
         if cluster.roles.is_empty() {
             cluster.roles = pairing.cluster.as_ref().map(|other| other.roles.clone()).unwrap_or_default();
         }

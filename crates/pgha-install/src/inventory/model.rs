@@ -226,6 +226,8 @@ pub struct Logins {
     pub keep_superuser_password: Option<bool>,
     /// Whether roles with an MD5 password can log in.
     pub md5_passwords: bool,
+    /// The databases on which `PUBLIC` has `CONNECT`.
+    pub public_databases: BTreeSet<String>,
 }
 
 impl Logins {

@@ -347,6 +347,9 @@ pub struct PostgresSection {
     /// Whether roles with an MD5 password can log in.
     #[serde(default)]
     pub md5_passwords: bool,
+    /// Databases to which every role may log in.
+    #[serde(default)]
+    pub public_databases: Vec<String>,
     /// Permanent replication slots, by name.
     #[serde(default)]
     pub slots: BTreeMap<Spanned<String>, SlotSection>,

@@ -28,6 +28,8 @@ pub struct DatabaseRole {
     pub valid_until: Option<Expiry>,
     /// The roles of which it is a member.
     pub member_of: Option<BTreeSet<String>>,
+    /// Further databases to which it may log in.
+    pub databases: BTreeSet<String>,
     /// Defaults for its sessions.
     pub settings: Settings,
 }

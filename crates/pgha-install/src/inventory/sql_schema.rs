@@ -36,6 +36,9 @@ pub struct RoleSection {
     pub valid_until: Option<Spanned<toml::Value>>,
     /// The roles of which it is a member.
     pub member_of: Option<Vec<Spanned<String>>>,
+    /// Further databases to which it may log in: entries of `[[databases]]`, or `postgres`.
+    #[serde(default)]
+    pub databases: Vec<Spanned<String>>,
     /// Defaults for its sessions, as with `ALTER ROLE ... SET`.
     #[serde(default)]
     #[schemars(with = "BTreeMap<String, serde_json::Value>")]

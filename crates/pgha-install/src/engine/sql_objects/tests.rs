@@ -159,6 +159,33 @@ async fn grants_cover_future_tables_and_drift_is_repaired() {
 }
 
 #[tokio::test]
+async fn a_role_logs_in_only_where_the_inventory_or_a_grant_admits_it() {
+    with_operator(async |it| {
+        let existing = "CREATE ROLE app LOGIN; CREATE ROLE crm LOGIN; CREATE ROLE by_hand LOGIN; CREATE DATABASE shop OWNER app;
+                        CREATE DATABASE undeclared";
+        it.sql("postgres", existing).await;
+        it.sql("shop", "CREATE TABLE public.t (); GRANT SELECT ON public.t TO by_hand").await;
+        let keys = "roles = [{ name = 'api' }, { name = 'migrator', inherit = false, member_of = ['app'] },
+                { name = 'monitor', member_of = ['pg_monitor'], databases = ['crm'] }, { name = 'dump', member_of = ['pg_read_all_data'] }]
+            databases = [{ name = 'shop', owner = 'app', writers = ['api'] }, { name = 'crm' }]";
+        let plan = it.plan(keys).await;
+        let dangers: Vec<&str> = plan.changes.iter().filter_map(|change| change.danger.as_deref()).collect();
+        assert!(dangers[0].starts_with("crm will no longer be able to log in to the database shop"), "{dangers:?}");
+        assert!(plan.warnings.concat().contains("every role can log in to undeclared:"), "{plan:?}");
+
+        let admitted = "SELECT datname, string_agg(rolname, ' ' ORDER BY rolname) FROM pg_database d, pg_roles r
+            WHERE datallowconn AND datname <> 'undeclared' AND rolcanlogin AND NOT rolsuper
+                AND has_database_privilege(r.oid, d.oid, 'CONNECT') GROUP BY 1 ORDER BY 1";
+        it.apply(keys).await;
+        let expected = "crm|crm dump monitor\npostgres|dump monitor\nshop|api app by_hand dump migrator";
+        assert_eq!(it.sql("postgres", admitted).await, expected);
+        it.apply(&format!("{keys}\npostgres.public_databases = ['crm']")).await;
+        assert!(it.sql("postgres", admitted).await.starts_with("crm|api app by_hand crm dump migrator monitor\n"));
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn an_existing_database_is_taken_over_safely() {
     with_operator(async |it| {
         it.sql("postgres", "CREATE ROLE app LOGIN PASSWORD 'mine'; CREATE ROLE old; CREATE DATABASE shop OWNER old").await;
@@ -242,7 +269,7 @@ async fn an_owner_a_newer_extension_and_the_search_path_stay() {
     with_operator(async |it| {
         it.sql("postgres", "CREATE ROLE app LOGIN; CREATE ROLE old; CREATE DATABASE shop OWNER old").await;
         it.sql("shop", "DROP SCHEMA public; DROP EXTENSION plpgsql; CREATE SCHEMA s; CREATE EXTENSION hstore SCHEMA s").await;
-        let keys = "[[databases]]\nname = 'shop'\nowner = 'app'\nextensions = ['plpgsql', { name = 'hstore', version = '1.4' }]";
+        let keys = "postgres.public_databases = ['shop', 'postgres', 'template1']\n[[databases]]\nname = 'shop'\nowner = 'app'\nextensions = ['plpgsql', { name = 'hstore', version = '1.4' }]";
         let Difference { mut changes, warnings } = it.plan(keys).await;
         assert!(changes.len() == 1 && warnings.len() == 2, "{changes:?} {warnings:?}");
         it.apply(keys).await;

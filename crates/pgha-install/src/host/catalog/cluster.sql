@@ -45,7 +45,12 @@ SELECT jsonb_build_object(
             'allows_connections', datallowconn,
             'connecting', ARRAY(SELECT pg_get_userbyid(grantee) FROM aclexplode(datacl)
                                 WHERE privilege_type = 'CONNECT' AND grantee <> 0),
+            'is_public', is_public,
+            'users', ARRAY(SELECT rolname FROM pg_authid WHERE is_public AND NOT rolsuper AND oid IN (
+                SELECT refobjid FROM pg_shdepend WHERE dbid = d.oid AND refclassid = 'pg_authid'::regclass)),
+            'connected', ARRAY(SELECT DISTINCT usename FROM pg_stat_activity WHERE datid = d.oid AND usename IS NOT NULL),
             'settings', coalesce(s.by_name, '{}')))
         FROM pg_database d
+        CROSS JOIN LATERAL (SELECT datacl IS NULL OR datacl @> makeaclitem(0, datdba, 'CONNECT', false)) AS access (is_public)
         LEFT JOIN settings s ON (s.setdatabase, s.setrole) = (d.oid, 0)),
     'available_extensions', ARRAY(SELECT name FROM pg_available_extensions()));

@@ -98,6 +98,12 @@ pub struct DatabaseFact {
     pub allows_connections: bool,
     /// The roles that have been granted `CONNECT` by name.
     pub connecting: BTreeSet<String>,
+    /// Whether `PUBLIC` has `CONNECT`.
+    pub is_public: bool,
+    /// If so, the roles that own something in it or have privileges there, except superusers.
+    pub users: BTreeSet<String>,
+    /// The roles that have a session in it.
+    pub connected: BTreeSet<String>,
     /// Its settings for all roles, by their names in lower case.
     pub settings: BTreeMap<String, String>,
     /// What it contains, if the inventory declares any of that and it accepts connections.

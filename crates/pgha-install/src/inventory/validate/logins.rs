@@ -1,4 +1,6 @@
-//! The keys of `[postgres]` for roles and passwords that existed before the cluster.
+//! The keys of `[postgres]` for roles and passwords that existed before the cluster, and the databases to which roles log in.
+
+use std::collections::BTreeSet;
 
 use pgha_core::config::{REWIND_USER, SUPERUSER};
 
@@ -13,11 +15,20 @@ pub(super) fn logins(inventory: &Inventory, databases: &[Database], problems: &m
         let title = "postgres.replication_user cannot be combined with [standby_cluster]";
         problems.at(user.span(), title, "this role", "remove the key: a standby cluster has the role of its source");
     }
+    let declared: BTreeSet<&str> = databases.iter().map(|database| database.name.as_str()).collect();
+    for database in inventory.roles.iter().flat_map(|role| &role.databases) {
+        let name = database.get_ref().as_str();
+        if name != "postgres" && !declared.contains(name) {
+            let title = format!("the database `{}` is not in the inventory", name.escape_debug());
+            problems.at(database.span(), title, "this database", "add it to [[databases]]");
+        }
+    }
     let user = section.replication_user.as_ref();
     Logins {
         replication_user: user.map(|user| replication_user(user, "postgres.replication_user", databases, problems)),
         keep_superuser_password: section.keep_superuser_password,
         md5_passwords: section.md5_passwords,
+        public_databases: section.public_databases.iter().cloned().collect(),
     }
 }
 

@@ -1,4 +1,4 @@
-//! A database as the shared catalogs have it: owner, locale, limit, settings, and who may connect.
+//! A database as the shared catalogs have it: owner, locale, limit and settings.
 
 use super::change::{Difference, Name};
 use super::settings;
@@ -31,13 +31,6 @@ pub(super) fn compare(database: &Database, catalog: &Catalog, difference: &mut D
         actual.map(|it| &it.settings),
         difference,
     );
-    // By name, so that an operator can revoke `CONNECT` from `PUBLIC`.
-    for grantee in
-        database.options.grantees.keys().filter(|it| actual.is_none_or(|actual| !actual.connecting.contains(*it)))
-    {
-        let sql = format!("GRANT CONNECT ON DATABASE {} TO {};", identifier(&database.name), identifier(grantee));
-        difference.add(ChangeKind::Create, format!("grant CONNECT on database {name} to {}", Name(grantee)), sql);
-    }
 }
 
 fn create(database: &Database, difference: &mut Difference) {

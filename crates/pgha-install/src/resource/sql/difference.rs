@@ -1,6 +1,7 @@
 //! Compares all roles and databases of the inventory with the catalog, in the order of their dependencies.
 
 use super::change::Difference;
+use super::connect::Logins;
 use super::{contents, database, grants, role};
 use crate::credentials::secrets::Secrets;
 use crate::host::catalog::Catalog;
@@ -22,9 +23,12 @@ pub(crate) fn difference(cluster: &Cluster, secrets: &Secrets, catalog: &Catalog
         role::settings(declared, catalog, &mut difference);
     }
     let members = grants::members(&cluster.roles, catalog);
+    let logins = Logins::new(cluster, secrets.replication_user(), catalog);
     for declared in &cluster.databases {
         database::compare(declared, catalog, &mut difference);
+        logins.compare(declared, &mut difference);
         contents::compare(declared, &members, catalog, &mut difference);
     }
+    logins.compare_others(&mut difference);
     difference
 }

@@ -2,6 +2,7 @@
 //! catalog, and returns the statements that are needed. Nothing is dropped, and an omitted key is not compared.
 
 mod change;
+mod connect;
 mod contents;
 mod database;
 mod difference;

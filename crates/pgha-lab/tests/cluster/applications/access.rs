@@ -13,7 +13,7 @@ use crate::site::Site;
 
 /// Admits the controller, but not the applications' host. The controller's superuser comes through HAProxy.
 const NETWORKS: &str = "[postgres]\nclients = ['10.77.0.1/32']\nsuperuser = ['10.77.0.1/32', '10.77.0.14/32']";
-const REJECT: &str = "[postgres]\nhba = ['host app app all reject']";
+const REJECT: &str = "[postgres]\npublic_databases = ['postgres']\nhba = ['host app app all reject']";
 /// For the members and HAProxy to reload.
 const RELOAD: Duration = Duration::from_secs(10);
 

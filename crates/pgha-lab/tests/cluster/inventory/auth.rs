@@ -20,6 +20,7 @@ const INVENTORY: &str = r#"
 [pooler]
 roles_trust_each_other = true
 [postgres]
+public_databases = ["app"]
 client_ca = "clients.crt"
 client_crl = "clients.crl"
 ldap_ca = "directory.crt"

@@ -31,6 +31,7 @@ name = "writer"
 [[roles]]
 name = "monitor"
 member_of = ["pg_monitor"]
+databases = ["shop"]
 [[databases]]
 name = "shop"
 owner = "app"

@@ -89,15 +89,9 @@ pub(crate) fn session_pooling(site: &Site<'_>) -> Result<String> {
     Ok(format!("other clients: {note}"))
 }
 
-/// The password lookup needs no privilege of `PUBLIC`. If it breaks, that is reported, and the installer repairs it.
+/// If the password lookup breaks, that is reported, and the installer repairs it.
 pub(crate) fn lookup(site: &Site<'_>) -> Result<String> {
     let (cluster, server) = (site.cluster()?, application(site, WRITE_PORT)?);
-    cluster.write("REVOKE CONNECT ON DATABASE postgres FROM PUBLIC")?;
-    pghactl(site, "pooler reconnect")?;
-    let hardened = server.query("SELECT", STATEMENT);
-    cluster.write("GRANT CONNECT ON DATABASE postgres TO PUBLIC")?;
-    hardened?;
-
     let primary = cluster.host(&cluster.await_complete(CONVERGED)?.primary)?;
     let await_finding = |is_expected: bool| {
         until("a change of the finding pooler_logins_fail", 2 * STATEMENT, || {
@@ -112,7 +106,7 @@ pub(crate) fn lookup(site: &Site<'_>) -> Result<String> {
     ensure!(status.code != Some(0) && status.text.contains("pooler_logins_fail"), "{}", status.text);
     await_finding(false)?;
     server.query("SELECT", STATEMENT)?;
-    Ok("works without PUBLIC; a missing function is reported and repaired".to_owned())
+    Ok("a missing function is reported and repaired".to_owned())
 }
 
 /// With `lost_standby_timeout`, readers are served again long before the sessions on the direct port end.

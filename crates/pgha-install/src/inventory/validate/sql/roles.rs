@@ -82,6 +82,7 @@ fn role(scope: &Scope<'_>, section: &RoleSection, problems: &mut Problems) -> Da
         connection_limit: connection_limit(section.connection_limit.as_ref(), problems),
         valid_until: section.valid_until.as_ref().and_then(|value| expiry(value, problems)),
         member_of: section.member_of.as_ref().map(|groups| groups.iter().map(|it| it.get_ref().clone()).collect()),
+        databases: section.databases.iter().map(|it| it.get_ref().clone()).collect(),
         settings: settings(scope, &section.settings, problems),
     }
 }
