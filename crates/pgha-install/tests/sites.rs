@@ -225,7 +225,7 @@ fn errors_point_at_their_line() {
         (format!("{SECTION}slot = 'a'\n"), "cannot be combined", 3),
         (EXTERNAL.replace(":5432", ""), "invalid standby_cluster.hosts", 2),
         (EXTERNAL.replace("copier", "a b"), "invalid standby_cluster.user", 3),
-        (format!("{EXTERNAL}sslmode = 'verify-full'\n"), "do not match", 5),
+        (format!("{EXTERNAL}sslmode = 'verify-ca'\n"), "do not match", 5),
     ] {
         sites.write("third", &sections);
         let error =
@@ -241,7 +241,9 @@ fn the_role_of_an_external_source_outlasts_the_section() {
     fs::write(sites.path("dr").with_file_name("password"), "it's secret\n").unwrap();
     let dr = sites.load("dr");
     assert_eq!(dr.secrets.role_password("copier"), "it's secret");
-    assert_eq!(config(&installed(&dr), "dr-db").site.unwrap().hosts[0].port(), 5432);
+    let site = config(&installed(&dr), "dr-db").site.unwrap();
+    assert_eq!((site.hosts[0].port(), site.sslmode.as_str()), (5432, "verify-full"));
+    assert_eq!(site.sslrootcert, Some("/etc/ssl/certs/ca-certificates.crt".into()));
     dr.secrets.renewed(&Renewal::Members).save().unwrap();
     assert_ne!(sites.load("dr").secrets.role_password("copier"), "it's secret");
     sites.write("dr", "");

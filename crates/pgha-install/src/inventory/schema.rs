@@ -181,6 +181,8 @@ pub struct AdoptSection {
     pub manager: Manager,
     /// Whether the source accepts TLS. Defaults to `true`.
     pub tls: Option<bool>,
+    /// Whether new hosts verify the source's certificate. Defaults to `true`.
+    pub verify_certificate: Option<bool>,
     /// Set by `adopt --finish`. The section then has no effect.
     #[serde(default)]
     pub finished: bool,

@@ -25,9 +25,9 @@ pub struct StandbyClusterSection {
     pub password_file: Option<Spanned<PathBuf>>,
     /// The physical replication slot on `hosts`. Defaults to `_pgha_site`.
     pub slot: Option<Spanned<String>>,
-    /// libpq's `sslmode` for `hosts`.
+    /// libpq's `sslmode` for `hosts`. Defaults to `verify-full`.
     pub sslmode: Option<Spanned<SslMode>>,
-    /// A file with the CA of `hosts`, relative to the inventory.
+    /// A file with the CA of `hosts`, relative to the inventory. Defaults to the members' system CAs.
     pub sslrootcert: Option<Spanned<PathBuf>>,
     /// A command that fetches a file from the source's WAL archive, with `%f` and `%p` as in PostgreSQL.
     pub restore_command: Option<Spanned<String>>,
@@ -70,4 +70,11 @@ pub struct ExternalSource {
     pub sslmode: SslMode,
     /// The CA of its servers.
     pub ca: Option<CaFile>,
+}
+
+impl ExternalSource {
+    /// The file with the CAs of the operating system, if those verify its servers.
+    pub fn system_cas(&self) -> Option<&'static str> {
+        (self.sslmode == SslMode::VerifyFull && self.ca.is_none()).then_some("/etc/ssl/certs/ca-certificates.crt")
+    }
 }

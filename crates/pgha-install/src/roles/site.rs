@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use pgha_core::config::{Config, DataOrigin};
+use pgha_core::config::{Config, DataOrigin, SslMode};
 use pgha_core::wire::Generation;
 
 use super::blueprint::Blueprint;
@@ -32,6 +32,15 @@ pub(crate) fn is_standby(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> bo
         None if is_new(all) => cluster.standby_cluster.is_some(),
         None => all.values().filter_map(installed_config).any(|config| is_configured(&config)),
     }
+}
+
+/// Whether the run makes a standby cluster verify its source, or verify it in another way.
+pub(crate) fn begins_to_verify(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> bool {
+    let wanted = cluster.external_source().map(|source| source.sslmode);
+    let mut installed = all.values().filter_map(|facts| installed_config(facts)?.site);
+    matches!(wanted, Some(SslMode::VerifyCa | SslMode::VerifyFull))
+        && installed.any(|site| Some(site.sslmode) != wanted)
+        && is_standby(cluster, all)
 }
 
 /// Whether a member is configured as part of a site. `recover --unpair` leaves only the origin.

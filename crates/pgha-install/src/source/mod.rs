@@ -1,5 +1,6 @@
 //! The source of an adoption: running servers that pgha does not manage yet.
 
+mod authority;
 mod blockers;
 pub(crate) mod control;
 mod dcs_readers;
@@ -9,6 +10,7 @@ mod platform;
 mod server;
 mod survey;
 
+pub(crate) use authority::authority;
 pub(crate) use blockers::{Issue, LIMITS, LOGICAL, blockers};
 pub(crate) use dcs_readers::dcs_readers;
 pub(crate) use model::{ServerFacts, Survey};

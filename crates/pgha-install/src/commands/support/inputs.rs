@@ -7,6 +7,7 @@ use toml_edit::TomlError;
 
 use super::context::Context;
 use super::error::CommandError;
+use super::source_ca;
 use crate::credentials::pki::Pki;
 use crate::credentials::secrets::Secrets;
 use crate::inventory;
@@ -42,7 +43,8 @@ impl Context {
         self.blueprint_of(self.cluster()?, Leaving::default())
     }
 
-    pub(crate) fn blueprint_of(&self, cluster: Cluster, leaving: Leaving) -> Result<Blueprint, CommandError> {
+    pub(crate) fn blueprint_of(&self, mut cluster: Cluster, leaving: Leaving) -> Result<Blueprint, CommandError> {
+        source_ca::attach(self, &mut cluster)?;
         Ok(Blueprint {
             programs: Programs::load(self.options.programs.as_deref()).map_err(CommandError::usage)?,
             secrets: self.secrets(&cluster)?,

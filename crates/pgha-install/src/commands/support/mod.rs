@@ -9,6 +9,7 @@ pub(super) mod host_restarts;
 pub(super) mod inputs;
 pub(super) mod other_site;
 pub(super) mod prompts;
+mod source_ca;
 pub(super) mod unfinished_adoption;
 pub(super) mod unfinished_upgrade;
 pub(super) mod workflow_run;

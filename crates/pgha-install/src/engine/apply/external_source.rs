@@ -7,15 +7,17 @@ use pgha_core::types::address::Address;
 
 use super::context::Run;
 use crate::host::scripts::CHECK_SOURCE;
+use crate::inventory::model::Cluster;
 use crate::output::event::Failure;
 use crate::roles::site;
 
 const STEP: &str = "check the source";
 
-/// Does nothing for an installed cluster, which must be maintainable while its source is down.
+/// An installed cluster must be maintainable while its source is down, so it is checked only for a new verification.
 pub(super) async fn check(run: &Run<'_>) -> Result<(), Failure> {
     let cluster = &run.blueprint.cluster;
-    let source = cluster.external_source().filter(|_| site::is_new(run.facts));
+    let source =
+        cluster.external_source().filter(|_| site::is_new(run.facts) || site::begins_to_verify(cluster, run.facts));
     let Some((source, member)) = source.zip(run.members().next()) else { return Ok(()) };
     run.stage(STEP);
     if let Some(plan) = run.plan.hosts.iter().find(|plan| plan.host == member.name()) {
@@ -27,7 +29,8 @@ pub(super) async fn check(run: &Run<'_>) -> Result<(), Failure> {
     let hosts = source.hosts.iter().map(Address::host).collect::<Vec<_>>().join(",");
     let ports = source.hosts.iter().map(|address| address.port().to_string()).collect::<Vec<_>>().join(",");
     let user = source.user.as_str();
-    let conninfo = format!("host={hosts} port={ports} user={user} sslmode={}", source.sslmode.as_str());
+    let cas = source.system_cas().map(|file| format!(" sslrootcert={file}")).unwrap_or_default();
+    let conninfo = format!("host={hosts} port={ports} user={user} sslmode={}{cas}", source.sslmode.as_str());
     let script = CHECK_SOURCE.command([format!("{}/psql", cluster.bin_dir()), conninfo]);
     let ca = source.ca.as_ref().map_or("", |ca| ca.pem.as_str());
     let input = format!("{}\n{ca}", run.blueprint.secrets.role_password(user));
@@ -38,6 +41,7 @@ pub(super) async fn check(run: &Run<'_>) -> Result<(), Failure> {
              member, as in `host replication {user} {} scram-sha-256`",
             member.host.cluster_address.network().map_or_else(|| "ADDRESS/32".to_owned(), |it| it.to_string())
         );
+        let hint = if output.stderr.contains("certificate") { certificate_hint(cluster).to_owned() } else { hint };
         return Err(Failure { hint: Some(hint), ..member.failure(STEP, output.error_summary()) });
     }
     for remark in judge(&output.stdout, cluster.version, user).map_err(|cause| member.failure(STEP, cause))? {
@@ -45,6 +49,16 @@ pub(super) async fn check(run: &Run<'_>) -> Result<(), Failure> {
     }
     run.verified(format!("{} can replicate from the source as {user}", member.name()));
     Ok(())
+}
+
+fn certificate_hint(cluster: &Cluster) -> &'static str {
+    if cluster.adopt.is_some() {
+        "renew the source's certificate if it has expired, and delete NAME.source-ca.crt beside the inventory to have it read \
+         again; or set verify_certificate = false in [adopt]"
+    } else {
+        "set standby_cluster.sslrootcert to the source's CA, with sslmode = \"verify-ca\" if the certificate does not name \
+         the host; sslmode = \"require\" turns the verification off"
+    }
 }
 
 /// Returns what the script could not find out.

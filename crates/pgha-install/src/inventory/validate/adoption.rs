@@ -82,7 +82,12 @@ pub(super) fn standby_cluster(inventory: &Inventory, adoption: Option<&Adoption>
         user: inventory.postgres.replication_user.clone()?.into_inner(),
         password_file: None,
         slot: site::slot(),
-        sslmode: if adoption.tls { SslMode::Require } else { SslMode::Disable },
+        sslmode: match (adoption.tls, inventory.adopt.as_ref()?.verify_certificate) {
+            (false, _) => SslMode::Disable,
+            (true, Some(false)) => SslMode::Require,
+            // The cluster reaches the source by address, which its certificate may not name.
+            (true, _) => SslMode::VerifyCa,
+        },
         ca: None,
     });
     let span = inventory.adopt.as_ref()?.system_identifier.span();

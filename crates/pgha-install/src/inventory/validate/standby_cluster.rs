@@ -108,9 +108,14 @@ fn external(
 
 fn sslmode(section: &StandbyClusterSection, problems: &mut Problems) -> SslMode {
     let has_ca = section.sslrootcert.is_some();
-    let Some(mode) = &section.sslmode else { return if has_ca { SslMode::VerifyFull } else { SslMode::Require } };
-    if (*mode.get_ref() == SslMode::VerifyFull) != has_ca {
-        let help = "set `sslrootcert` with \"verify-full\", and with no other mode";
+    let Some(mode) = &section.sslmode else { return SslMode::VerifyFull };
+    let matches = match mode.get_ref() {
+        SslMode::Disable | SslMode::Require => !has_ca,
+        SslMode::VerifyCa => has_ca,
+        SslMode::VerifyFull => true,
+    };
+    if !matches {
+        let help = "\"verify-ca\" needs `sslrootcert`, and only \"verify-full\" can also use it";
         problems.at(mode.span(), "standby_cluster.sslmode and sslrootcert do not match", "this mode", help);
     }
     *mode.get_ref()

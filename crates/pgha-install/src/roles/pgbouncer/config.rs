@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use pgha_core::config;
+use pgha_core::config::{self, SslMode};
 use serde::Serialize;
 
 use super::lookup::{FUNCTION, login_role};
@@ -84,9 +84,11 @@ pub(super) fn render(context: &HostContext<'_>, pooler: &Pooler, instance: Insta
         certificate: CERTIFICATE_FILE,
         authority: CA_FILE,
         client_tls: if tls == Tls::Require { "require" } else { "allow" },
-        // The source of an adoption has no certificate from the cluster CA, and may have no TLS.
         verifies_server: tls != Tls::Off
-            && cluster.adoption_to_new_hosts().is_none()
+            && cluster
+                .adoption_to_new_hosts()
+                .and(cluster.external_source())
+                .is_none_or(|it| it.sslmode == SslMode::VerifyCa)
             && all_have_certificates(cluster, all),
         max_client_conn: pooler.max_client_conn,
         pool_size: initial_pool_size(cluster, pooler, instance, max_connections(cluster, all)),

@@ -25,7 +25,9 @@ pub(super) fn add(context: &HostContext<'_>, pooler: &Pooler, steps: &mut StepBu
     let own = |path: &str, text: String| File::public(path, text).owned(0o640, "root", USER);
     let certificate = pki.of(CERTIFICATE, context.host).map(Pair::joined).unwrap_or_default();
     steps.file(own(CERTIFICATE_FILE, certificate).without_diff());
-    steps.file(File::public(CA_FILE, pki.both_sites()).without_diff());
+    let source = context.cluster.adoption_to_new_hosts().and(context.cluster.external_source());
+    let source_ca = source.and_then(|it| it.ca.as_ref()).map_or("", |ca| ca.pem.as_str());
+    steps.file(File::public(CA_FILE, format!("{}{source_ca}", pki.both_sites())).without_diff());
     steps.file(own(USERS_FILE, config::users(secrets)).without_diff());
     let addresses = Addresses { cluster: context.cluster, all: context.all };
     let rules = hba::text(addresses, context.host, &login_role(secrets));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use pgha_core::config::Config;
 
 use super::lookup::{self, LookupChange, login_role};
-use super::names::{HBA_FILE, Instance, PACKAGE, WRITE_UNIT};
+use super::names::{CA_FILE, HBA_FILE, Instance, PACKAGE, WRITE_UNIT};
 use super::pooling::CVE;
 use super::{hba, preflight};
 use crate::credentials::pki::Pki;
@@ -13,8 +13,9 @@ use crate::credentials::secrets::{Renewal, Secrets};
 use crate::host::content::Content;
 use crate::host::facts::{Facts, FileFact};
 use crate::host::operation::Operation;
-use crate::inventory;
+use crate::inventory::backups::CaFile;
 use crate::inventory::model::{Cluster, Leaving};
+use crate::inventory::{self, Source};
 use crate::resource::{Danger, Preceding};
 use crate::roles::addresses::Addresses;
 use crate::roles::binaries::Programs;
@@ -135,12 +136,22 @@ fn the_pooler_reaches_the_source_of_an_adoption() {
                 [adopt]\nsystem_identifier = '7312'\nmanager = 'debian'\n\
                 [[adopt.hosts]]\naddress = '192.0.2.1'\nport = 5433\ndata_dir = '/srv/main'\n\
                 config_file = '/etc/postgresql/15/main/postgresql.conf'\nunit = 'postgresql@15-main.service'";
-    let files = files(&blueprint(keys), 1, DEBIAN_12);
+    for key in ["tls = false", "verify_certificate = false"] {
+        let unverified = files(&blueprint(&keys.replace("manager =", &format!("{key}\nmanager ="))), 1, DEBIAN_12);
+        assert!(unverified[&Instance::Write.config_file()].contains("server_tls_sslmode = prefer"));
+    }
+    let mut blueprint = blueprint(keys);
+    let Source::External(source) = &mut blueprint.cluster.standby_cluster.as_mut().unwrap().source else { panic!() };
+    source.ca = Some(CaFile { path: "ca.crt".into(), pem: "the source's CA".to_owned() });
+    let site = Config::parse(&files(&blueprint, 0, DEBIAN_12)[CONFIG]).unwrap().site.unwrap();
+    assert_eq!((site.sslmode.as_str(), site.sslrootcert), ("verify-ca", Some("/etc/pgha/tls/source-ca.crt".into())));
+    let files = files(&blueprint, 1, DEBIAN_12);
     let config = &files["/etc/haproxy/haproxy.cfg"];
     assert_eq!(config.matches("server source:192.0.2.1:5433 192.0.2.1:5433 ").count(), 2, "direct and pooled");
     assert!(config.contains("\nbackend source:192.0.2.1:5433\n"));
     assert!(files["/etc/haproxy/pgha.lua"].contains("\"^source:\""));
-    assert!(!files.values().any(|text| text.contains("server_tls_sslmode = verify-ca")));
+    assert!(files[&Instance::Write.config_file()].contains("server_tls_sslmode = verify-ca"));
+    assert!(files[CA_FILE].ends_with("-----\nthe source's CA"));
 }
 
 #[test]

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use ipnet::IpNet;
-use pgha_core::config::{Clear, DataOrigin, PoolerHost, REPLICATION_USER, Restore, VerifyClient, WatchdogMode};
+use pgha_core::config::{
+    Clear, DataOrigin, PoolerHost, REPLICATION_USER, Restore, SslMode, VerifyClient, WatchdogMode,
+};
 use pgha_core::lease::timing::Profile;
 use pgha_core::postgres::version::PgVersion;
 use pgha_core::types::address::Address;
@@ -15,7 +17,7 @@ use serde::Serialize;
 use super::authentication::client_ca;
 use super::in_place;
 use super::installed::{installed_config, installed_configs};
-use super::names::{AGENT_CERTIFICATE, EXTERNAL_CA_FILE, ZOOKEEPER_CLIENT_CERTIFICATE};
+use super::names::{AGENT_CERTIFICATE, CA_FILE, EXTERNAL_CA_FILE, ZOOKEEPER_CLIENT_CERTIFICATE};
 use super::tls::{TlsFiles, accepts_plaintext, agent_files, postgres_files};
 use super::{hba, libraries, memory};
 use crate::inventory::model::{Archive, Cluster, REST_PORT, ZOOKEEPER_PORT, ZOOKEEPER_TLS_PORT};
@@ -203,7 +205,12 @@ fn site(cluster: &Cluster) -> Option<Site<'_>> {
             follows: cluster.adopt.is_some(),
             slot: source.slot.to_string(),
             sslmode: source.sslmode.as_str(),
-            sslrootcert: source.ca.as_ref().map(|_| EXTERNAL_CA_FILE),
+            sslrootcert: match (&source.ca, source.sslmode) {
+                (Some(_), _) => Some(EXTERNAL_CA_FILE),
+                // Without its CA, the source of an adoption is not trusted.
+                (None, SslMode::VerifyCa) => Some(CA_FILE),
+                (None, _) => source.system_cas(),
+            },
         }),
         restore_command: cluster.standby_cluster.as_ref().and_then(|section| section.restore_command.as_deref()),
     })

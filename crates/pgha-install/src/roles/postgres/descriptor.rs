@@ -14,8 +14,8 @@ use super::{
 };
 use crate::credentials::pki::{Authority, Subject};
 use crate::host::facts::{Facts, Probes};
-use crate::inventory::Role;
 use crate::inventory::model::{Cluster, Host, REST_PORT};
+use crate::inventory::{ExternalSource, Role};
 use crate::roles::blueprint::{Blueprint, HostContext};
 use crate::roles::descriptor::{
     Credential, Descriptor, Findings, Importance, Interruption, ManagedRestart, Port, Preflight, Removal, Reporting,
@@ -73,7 +73,8 @@ impl Descriptor for Postgres {
 
     fn packages(&self, cluster: &Cluster) -> Vec<String> {
         let own = [cluster.version.server_package(), "locales".to_owned(), "polkitd".to_owned()];
-        own.into_iter().chain(cluster.packages.iter().cloned()).collect()
+        let cas = cluster.external_source().and_then(ExternalSource::system_cas).map(|_| "ca-certificates".to_owned());
+        own.into_iter().chain(cas).chain(cluster.packages.iter().cloned()).collect()
     }
 
     fn resources(&self, context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), RenderError> {

@@ -49,6 +49,11 @@ pub(crate) fn follow_and_promote(sites: &Sites<'_>) -> Result<String> {
          [standby_cluster]\nhosts = ['{address}']\nuser = 'mover'\npassword_file = 'source.password'"
     );
     sites.write_inventory(CLUSTER, &[(FOREIGN_STANDBY, ROLES)], &sections)?;
+    let unverified = sites.try_run("", CLUSTER, &["--yes"])?;
+    ensure!(unverified.text.contains("sslrootcert"), "the self-signed certificate is trusted:\n{}", unverified.text);
+    fs::write(sites.controller.file("source.crt"), server.run("cat /etc/ssl/certs/ssl-cert-snakeoil.pem")?)?;
+    let sections = format!("{sections}\nsslmode = 'verify-ca'\nsslrootcert = 'source.crt'");
+    sites.write_inventory(CLUSTER, &[(FOREIGN_STANDBY, ROLES)], &sections)?;
     sites.apply(CLUSTER, &["--yes"])?;
     sites.apply(CLUSTER, &["--plan", "--check"])?;
     await_reason(sites, &[FOREIGN_STANDBY], "standby_leading")?;

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use pgha_core::config::SslMode;
+
 use crate::host::facts::Facts;
 use crate::inventory::Role;
 use crate::roles::blueprint::Blueprint;
@@ -15,7 +17,22 @@ pub(super) fn check(blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findin
         return;
     }
     let problem = mode_change(blueprint, all).or_else(|| separation(blueprint, all));
+    let problem = problem.or_else(|| unknown_ca(blueprint, all));
+    if site::begins_to_verify(&blueprint.cluster, all) {
+        let remark = "the members will verify the source's certificate; the run tests that before it changes them";
+        findings.remarks.push(remark.to_owned());
+    }
     findings.refusals.extend(problem.map(|(what, help)| Refusal { host: None, what, help: help.to_owned() }));
+}
+
+fn unknown_ca(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Option<(String, &'static str)> {
+    let source = blueprint.cluster.external_source()?;
+    (source.sslmode == SslMode::VerifyCa && source.ca.is_none() && site::is_standby(&blueprint.cluster, all)).then(|| {
+        (
+            "the source's certificate cannot be verified, because its CA is unknown".to_owned(),
+            "save the CA beside the inventory NAME.toml as NAME.source-ca.crt, or set verify_certificate = false in [adopt]",
+        )
+    })
 }
 
 fn mode_change(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Option<(String, &'static str)> {
