@@ -143,7 +143,7 @@ pub(super) fn patient_writers(server: Server) -> Result<Workload> {
     Ok(Workload::start(Settings { connect_timeout: WAIT, statement_timeout: WAIT, ..Settings::paced(server) })?)
 }
 
-pub(super) fn pgbench(
+pub(crate) fn pgbench(
     site: &Site<'_>,
     name: &'static str,
     server: &Server,
@@ -169,25 +169,25 @@ fn jdbc(site: &Site<'_>, server: &Server) -> Result<Process> {
 }
 
 /// A client program. Dropping it kills it.
-pub(super) struct Process {
+pub(crate) struct Process {
     name: &'static str,
     child: Option<Child>,
 }
 
 impl Process {
-    pub(super) fn spawn(name: &'static str, command: &mut Command) -> Result<Self> {
+    pub(crate) fn spawn(name: &'static str, command: &mut Command) -> Result<Self> {
         let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
         Ok(Self { name, child: Some(child.with_context(|| format!("starting {name}"))?) })
     }
 
     /// Writes to its standard input.
-    pub(super) fn send(&mut self, text: &str) -> Result<()> {
+    pub(crate) fn send(&mut self, text: &str) -> Result<()> {
         let input = self.child.as_mut().and_then(|child| child.stdin.as_mut()).context("no standard input")?;
         input.write_all(text.as_bytes()).with_context(|| format!("{} has exited", self.name))
     }
 
     /// Closes its standard input, and returns its output if it exits with status 0.
-    pub(super) fn finish(&mut self) -> Result<String> {
+    pub(crate) fn finish(&mut self) -> Result<String> {
         let output = self.child.take().context("it has already exited")?.wait_with_output()?;
         let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
         ensure!(output.status.success(), "{} ended with {}:\n{stderr}", self.name, output.status);

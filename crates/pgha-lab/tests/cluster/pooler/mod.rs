@@ -2,7 +2,7 @@
 
 pub(crate) mod access;
 pub(crate) mod capacity;
-mod clients;
+pub(crate) mod clients;
 pub(crate) mod failover;
 pub(crate) mod maintenance;
 pub(crate) mod setup;
