@@ -1,11 +1,14 @@
-//! Keeps a superseded host from archiving: `archive_command` asks the archive first whether this host still belongs to its cluster.
+//! Decides where a host may archive: `archive_command` first asks the archive whether this host still belongs to its cluster, and
+//! which repositories are up.
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
+use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, anyhow, bail};
+use futures_util::future::join;
 use pgha_core::types::time::{Instant, Millis};
 use pgha_host::clock;
 
@@ -14,7 +17,12 @@ use super::info::Pgbackrest;
 use super::lost_hosts::check_directory;
 use super::s3::bucket;
 use super::s3::owner::{self, OwnFiles};
+use super::usable::{self, Usable};
+use crate::postgres::datadir::control;
 use crate::system::runtime;
+
+/// How long the S3 repository may take to answer if there is another one.
+const OWNER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long an answer of the S3 repository counts. A successor takes longer to install its hosts and to restore.
 pub(crate) const VALIDITY: Millis = Millis::from_secs(30);
@@ -38,26 +46,35 @@ pub(crate) struct Push {
     arguments: Vec<OsString>,
 }
 
-/// Runs pgBackRest unless this host is superseded. Without an answer, only the repository on the archive host gets the WAL.
+/// Runs pgBackRest for the repositories that are up, unless this host is superseded.
 pub(crate) fn push(push: &Push) -> anyhow::Result<()> {
     let pgbackrest = Pgbackrest { stanza: &push.stanza, config: &push.pgbackrest_config };
-    let mut command = Command::new("pgbackrest");
-    command.arg(format!("--config={}", pgbackrest.config.display())).arg(format!("--stanza={}", pgbackrest.stanza));
-    let answer = if is_confirmed(&push.run_dir) {
-        Ok(None)
-    } else {
-        runtime::new()?.block_on(ask_repository(pgbackrest, &push.own, &push.run_dir))
-    };
-    match answer {
-        Ok(None) => Err(command.args(&push.arguments).exec()).context("cannot run pgbackrest"),
-        Ok(Some(why)) => bail!(why),
-        Err(error) => {
-            // It would blame the disabled repository. It succeeds for a file that an earlier run has pushed to both.
-            command.args(bucket::disabling_options()).args(&push.arguments).stdout(Stdio::null()).stderr(Stdio::null());
-            let is_archived = command.status().context("cannot run pgbackrest")?.success();
-            if is_archived { Ok(()) } else { Err(error.context("cannot read the owner of the S3 repository")) }
+    let ask = || -> anyhow::Result<()> {
+        // PostgreSQL runs the command in the data directory.
+        match runtime::new()?.block_on(ask_repositories(pgbackrest, &push.own, &push.run_dir, Path::new("."))) {
+            Ok(Some(why)) => bail!(why),
+            Err(error) if !is_confirmed(&push.run_dir) => Err(error),
+            _ => Ok(()),
         }
+    };
+    let command = || {
+        let config = Usable { config: pgbackrest.config, directory: &push.run_dir }.current();
+        let mut command = Command::new("pgbackrest");
+        command.arg(format!("--config={}", config.display())).arg(format!("--stanza={}", pgbackrest.stanza));
+        command.args(&push.arguments);
+        command
+    };
+    if !is_confirmed(&push.run_dir) {
+        ask()?;
     }
+    if usable::configured(pgbackrest.config).len() > 1 {
+        if command().status().context("cannot run pgbackrest")?.success() {
+            return Ok(());
+        }
+        // A repository may have gone down since the last answer.
+        ask()?;
+    }
+    Err(command().exec()).context("cannot run pgbackrest")
 }
 
 /// Archives into a directory unless the host with the record `lost_hosts` is superseded.
@@ -68,21 +85,37 @@ pub(crate) fn put(archive: &Path, segment: &Path, lost_hosts: Option<&Path>) -> 
     directory::put(archive, segment)
 }
 
-/// Why this host is superseded, if it is. The answer saves `archive_command` the question for a while.
-pub(crate) async fn ask_repository(
+/// Why this host is superseded, if it is; an error if the S3 repository does not tell. That repository is then skipped, like those
+/// that are down. The answers save `archive_command` the questions for a while.
+pub(crate) async fn ask_repositories(
     pgbackrest: Pgbackrest<'_>,
     own: &OwnFiles,
     run_dir: &Path,
+    data_dir: &Path,
 ) -> anyhow::Result<Option<String>> {
-    let asked = clock::now();
-    let why = Box::pin(owner::superseded(pgbackrest, own)).await?;
-    let text = if why.is_none() { asked.0.to_string() } else { String::new() };
-    // Without the file, the question is only repeated.
-    let _ = std::fs::write(confirmation(run_dir), text);
-    Ok(why)
+    let (asked, all) = (clock::now(), usable::configured(pgbackrest.config));
+    let has_choice = all.len() > 1;
+    let limit = if has_choice { OWNER_TIMEOUT } else { Duration::MAX };
+    let on_hosts = all.iter().copied().filter(|number| has_choice && *number != bucket::NUMBER);
+    let system = has_choice.then(|| control::system_id(data_dir).ok()).flatten();
+    let owner = tokio::time::timeout(limit, Box::pin(owner::superseded(pgbackrest, own)));
+    let (answer, mut down) = join(owner, Box::pin(usable::find_unusable(pgbackrest, on_hosts, system))).await;
+    let answer = answer.unwrap_or_else(|_| Err(anyhow!("no response within {} s", limit.as_secs())));
+    down.extend(answer.is_err().then_some(bucket::NUMBER));
+    let may_archive = answer.as_ref().map_or_else(|_| !all.is_subset(&down), Option::is_none);
+    // Without the file, the questions are only repeated.
+    let confirm = |text: String| drop(std::fs::write(confirmation(run_dir), text));
+    if !may_archive {
+        confirm(String::new());
+    }
+    Usable { config: pgbackrest.config, directory: run_dir }.skip(&down).context("cannot skip a repository")?;
+    if may_archive {
+        confirm(asked.0.to_string());
+    }
+    answer.context("cannot read the owner of the S3 repository")
 }
 
-/// Whether the repository has accepted this host within [`VALIDITY`].
+/// Whether the repositories in use have accepted this host within [`VALIDITY`].
 pub(crate) fn is_confirmed(run_dir: &Path) -> bool {
     let asked = std::fs::read_to_string(confirmation(run_dir)).ok().and_then(|text| text.parse().ok()).map(Instant);
     asked.is_some_and(|asked| asked <= clock::now() && clock::now().since(asked) < VALIDITY)

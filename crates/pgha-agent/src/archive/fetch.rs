@@ -13,6 +13,7 @@ use tokio::process::Command;
 
 use super::directory;
 use super::info::{ERRORS_TO_STDERR, printed_error};
+use super::usable::Usable;
 use crate::system::command;
 
 /// pgBackRest itself gives up on an unreachable host after two minutes.
@@ -65,6 +66,8 @@ pub(crate) async fn fetch_from(
             }
         }
         Some(Archive::Pgbackrest { stanza, config: file }) => {
+            let usable = Usable { config: file, directory: &config.run_dir };
+            let file = if repository.is_some() { file.clone() } else { usable.current() };
             let mut command = Command::new("pgbackrest");
             command
                 .arg(format!("--config={}", file.display()))

@@ -1,6 +1,7 @@
 //! The WAL archive: its two kinds, listing it, fetching from it, and gaps in it.
 
 pub(crate) mod after_promotion;
+pub(crate) mod backfill;
 pub(crate) mod current_history;
 pub(crate) mod directory;
 pub(crate) mod fence;
@@ -17,3 +18,4 @@ pub(crate) mod pgbackrest;
 pub(crate) mod s3;
 pub(crate) mod site_state;
 pub(crate) mod timeline_marker;
+pub(crate) mod usable;

@@ -21,8 +21,8 @@ pub(super) enum Expire {
 }
 
 /// Fails only if there is no new backup. Repeating one whose expire has failed would fill the repository, and push its history out
-/// of the retention.
-pub(super) async fn run(mut command: Command, progress: &Progress) -> anyhow::Result<Expire> {
+/// of the retention. `None` if another backup of the cluster is running.
+pub(super) async fn run(mut command: Command, progress: &Progress) -> anyhow::Result<Option<Expire>> {
     command.args(DETAILED_LOG).arg("backup").stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().context("cannot run pgbackrest")?;
     let mut lines = BufReader::new(child.stdout.take().context("pgbackrest has no output")?).split(b'\n');
@@ -39,14 +39,17 @@ pub(super) async fn run(mut command: Command, progress: &Progress) -> anyhow::Re
         seen.read(line, progress);
     }
     if output.status.success() {
-        return Ok(if seen.has_expired { Expire::Succeeded } else { Expire::Skipped });
+        return Ok(Some(if seen.has_expired { Expire::Succeeded } else { Expire::Skipped }));
+    }
+    if seen.is_locked_out && !seen.is_complete {
+        return Ok(None);
     }
     let error = seen.error.unwrap_or_else(|| format!("pgBackRest has ended with {}", output.status));
     if !seen.is_complete {
         bail!(error);
     }
     progress.write(format_args!("error old backups were not expired: {error}"));
-    Ok(Expire::Failed)
+    Ok(Some(Expire::Failed))
 }
 
 /// What the log has reported so far.
@@ -55,6 +58,7 @@ struct Transcript {
     percent: u64,
     is_complete: bool,
     has_expired: bool,
+    is_locked_out: bool,
     /// The first one. A later one only counts the errors.
     error: Option<String>,
 }
@@ -63,6 +67,8 @@ impl Transcript {
     /// Passes all but the details on to the journal.
     fn read(&mut self, line: &str, progress: &Progress) {
         let parsed = LogLine::parse(line);
+        // A member's lock is only a warning, and the error that follows is that of a member that is down.
+        self.is_locked_out |= line.contains("unable to acquire") && !line.contains("Permission denied");
         match parsed {
             LogLine::Copied(permille) if permille / 10 > self.percent => {
                 self.percent = permille / 10;

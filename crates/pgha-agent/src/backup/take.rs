@@ -1,6 +1,7 @@
 //! Takes a backup in one repository: from a healthy standby, or from the primary if there is none or that attempt fails.
 
 use std::fs;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use pgha_core::restore::BackupKind;
@@ -79,13 +80,20 @@ impl<'a> Job<'a> {
                 .with_context(|| format!("cannot write {}", narrowed.display()))?;
             &narrowed
         };
-        let mut command = Pgbackrest { stanza, config }.command();
-        command.arg(format!("--repo={}", self.repository)).arg(format!("--type={}", self.kind.as_str()));
-        // A full backup resumes by size and time, even across a restore, and would keep pages of the abandoned timeline.
-        command.arg("--no-resume");
-        command.args(members.get(1).map(|_| "--backup-standby"));
-        command.args((!self.expires).then_some("--no-expire-auto"));
-        let outcome = attempt::run(command, self.progress).await;
+        let outcome = loop {
+            let mut command = Pgbackrest { stanza, config }.command();
+            command.arg(format!("--repo={}", self.repository)).arg(format!("--type={}", self.kind.as_str()));
+            // A full backup resumes by size and time, even across a restore, and would keep pages of the abandoned timeline.
+            command.arg("--no-resume");
+            command.args(members.get(1).map(|_| "--backup-standby"));
+            command.args((!self.expires).then_some("--no-expire-auto"));
+            if let Some(outcome) = attempt::run(command, self.progress).await.transpose() {
+                break outcome;
+            }
+            log("waiting for the backup of another archive host");
+            // Two hosts that start together can lock each other out.
+            tokio::time::sleep(Duration::from_millis(rand::random_range(1000..8000))).await;
+        };
         log_failure("remove the backup's configuration", files::remove(&narrowed).map_err(Into::into));
         outcome
     }

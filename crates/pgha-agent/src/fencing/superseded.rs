@@ -5,21 +5,25 @@
 
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use pgha_core::config::Archive;
+use pgha_core::config::{Archive, Config};
 use pgha_host::postmaster::Postmaster;
 use pgha_host::{files, threads};
 use tokio::sync::watch;
 
 use crate::archive::info::Pgbackrest;
 use crate::archive::s3::owner::OwnFiles;
+use crate::archive::usable::Usable;
 use crate::archive::{fence, lost_hosts};
 use crate::context::Context;
 use crate::system::runtime;
 
 /// Between two questions. `archive_command` then seldom has to ask, as during a switchover.
 const INTERVAL: Duration = Duration::from_millis(fence::VALIDITY.0 * 2 / 3);
+
+/// The same while a repository is skipped.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How long an unresponsive archive delays the start of a member.
 const FIRST_ANSWER: Duration = Duration::from_secs(3);
@@ -66,7 +70,7 @@ impl Supersession {
                     tracing::warn!(%error, path = %marker.display(), "cannot record whether this host is superseded");
                 }
                 standing.send_replace(now);
-                std::thread::sleep(INTERVAL);
+                pause(&context.config);
             }
         })?;
         Ok(Self(receiver))
@@ -90,6 +94,14 @@ impl Supersession {
     }
 }
 
+fn pause(config: &Config) {
+    let (begun, usable) = (Instant::now(), Usable::of(config));
+    std::thread::sleep(RECHECK_INTERVAL);
+    while begun.elapsed() < INTERVAL && !usable.is_some_and(Usable::skips_any) {
+        std::thread::sleep(RECHECK_INTERVAL);
+    }
+}
+
 async fn ask(context: &Context) -> anyhow::Result<Option<String>> {
     let config = &context.config;
     match &config.archive {
@@ -97,7 +109,8 @@ async fn ask(context: &Context) -> anyhow::Result<Option<String>> {
         Some(Archive::Directory { path }) => lost_hosts::check_directory(path, &lost_hosts::beside(&context.file)),
         Some(Archive::Pgbackrest { stanza, config: file }) => {
             let own = OwnFiles::of_member(&config.state_dir, &context.file);
-            fence::ask_repository(Pgbackrest { stanza, config: file }, &own, &config.run_dir).await
+            let pgbackrest = Pgbackrest { stanza, config: file };
+            fence::ask_repositories(pgbackrest, &own, &config.run_dir, &config.postgres.data_dir).await
         }
     }
 }

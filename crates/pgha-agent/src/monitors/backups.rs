@@ -59,7 +59,9 @@ impl BackupWatch {
         let looked = self.looking.take_if(|looking| looking.is_finished());
         // A panic has been logged.
         if let Some(Ok((contents, waiting))) = looked.and_then(FutureExt::now_or_never) {
-            if let Ok(repositories) = &contents {
+            if let Ok(repositories) = &contents
+                && !repositories.is_empty()
+            {
                 let backups = repositories.iter().flat_map(|contents| &contents.backups);
                 context.measurements.set_newest_backup(backups.map(|backup| backup.ended).max());
             }
@@ -81,7 +83,8 @@ impl BackupWatch {
                 let waiting = tokio::task::spawn_blocking(move || archive_status::waiting(&data_dir));
                 let waiting = waiting.await.ok().and_then(Result::ok).map_or(0, |waiting| waiting.len());
                 let repositories = pgbackrest::look_each(&stanza, &config).await;
-                (repositories.and_then(|all| all.into_iter().map(|(_, contents)| contents).collect()), waiting)
+                // The readiness check reports a repository that cannot be read.
+                (repositories.map(|all| all.into_iter().filter_map(|(_, it)| it.ok()).collect()), waiting)
             }));
         }
         self.found.clone()
@@ -89,6 +92,7 @@ impl BackupWatch {
 
     fn update_findings(&mut self, contents: anyhow::Result<Vec<Contents>>, waiting: usize) {
         match contents {
+            Ok(repositories) if repositories.is_empty() => {}
             Ok(repositories) => {
                 let found = repositories.iter().flat_map(|contents| judge(contents, Timestamp::now()));
                 self.found = found.collect::<BTreeSet<_>>().into_iter().collect();

@@ -21,6 +21,7 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::timeout;
 
 use crate::archive::site_state::SiteState;
+use crate::archive::usable::{self, Usable};
 use crate::context::Context;
 use crate::peer_client;
 use crate::restore::store;
@@ -88,11 +89,8 @@ async fn check(context: Arc<Context>, peers: Option<Vec<Arc<Member>>>) -> Vec<Fi
     judge(context.restore_test.per_repository(), since, limit, now)
 }
 
-/// The N of each `repoN` option in pgBackRest's configuration. Running pgBackRest would contact the repositories.
 fn repositories(config: &Config) -> Vec<u32> {
-    let Some(Archive::Pgbackrest { config: file, .. }) = &config.archive else { return Vec::new() };
-    let text = fs::read_to_string(file).unwrap_or_default();
-    text.lines().filter_map(|line| line.strip_prefix("repo")?.split_once('-')?.0.parse::<u32>().ok()).collect()
+    Usable::of(config).into_iter().flat_map(|it| usable::configured(it.config)).collect()
 }
 
 /// When this member first expected restore tests. A standby site expects none.

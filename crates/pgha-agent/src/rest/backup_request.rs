@@ -1,4 +1,4 @@
-//! `POST /pgha/backup` and `GET /pgha/backup?id=ID`: asks the archive host for a backup, and reports its progress.
+//! `POST /pgha/backup` and `GET /pgha/backup?id=ID`: asks each archive host for a backup, and reports their progress.
 //!
 //! pgBackRest takes backups on the archive host, where no agent need run. Its TLS server already authenticates the
 //! members, so requests and progress logs are files in a directory there that pgBackRest treats as a repository.
@@ -10,20 +10,25 @@ use std::time::Duration;
 use axum::body::Bytes;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
+use futures_util::future::join_all;
 use pgha_core::config::Archive;
 use pgha_core::pgbackrest::LogLine;
-use pgha_core::wire::rest::{BackupBody, BackupId, BackupStatus};
+use pgha_core::wire::rest::{BackupAttempt, BackupBody, BackupId, BackupState, BackupStatus};
 use serde::Deserialize;
 use tokio::process::Command;
 use tokio::sync::Mutex;
 
 use super::api::{Answer, Api, Refusal, json};
 use crate::archive::site_state::needs_primary;
+use crate::archive::usable::{self, Usable};
 use crate::system::command;
 
-/// The pgBackRest configuration that leads to the directory. The installer puts it beside the main one.
+/// The pgBackRest configuration that leads to the directories. The installer puts it beside the main one.
 const CONFIG: &str = "backup-requests.conf";
-const TIMEOUT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(8);
+
+/// A directory's number is this much higher than that of its host's first repository.
+const OFFSET: u32 = 100;
 
 /// Reading the progress needs no password, so concurrent requests must not start any number of processes.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
@@ -35,37 +40,66 @@ pub(super) struct Parameters {
 
 pub(super) async fn request(State(api): State<Api>, body: Bytes) -> Answer {
     let body = if body.is_empty() { BackupBody::default() } else { BackupBody::parse(&body).map_err(Refusal::bad)? };
-    let directory = RequestDirectory::of(&api)?;
+    let directories = RequestDirectory::all(&api)?;
     if let Some(why) = needs_primary(&api.context.config, "a backup") {
         return Err(Refusal(StatusCode::PRECONDITION_FAILED, why));
     }
     let id = BackupId(jiff::Timestamp::now().as_microsecond().unsigned_abs());
-    directory.run(&["repo-put", &format!("{id}.{}.request", if body.full { "full" } else { "diff" })]).await?;
-    tracing::info!(%id, full = body.full, "requested a backup from the archive host");
+    let name = format!("{id}.{}.request", if body.full { "full" } else { "diff" });
+    let arguments = ["repo-put", name.as_str()];
+    require_any(&join_all(directories.iter().map(|directory| directory.run(&arguments))).await)?;
+    tracing::info!(%id, full = body.full, "requested a backup from the archive hosts");
     Ok(json(&BackupStatus::from_log(id, "")))
 }
 
 pub(super) async fn status(State(api): State<Api>, Query(Parameters { id }): Query<Parameters>) -> Answer {
-    let directory = RequestDirectory::of(&api)?;
+    let directories = RequestDirectory::all(&api)?;
     let _turn = ONE_AT_A_TIME.lock().await;
-    let (files, log) = (directory.run(&[&format!("--filter=^{id}\\."), "repo-ls"]).await?, format!("{id}.log"));
-    if files.is_empty() {
-        let why = format!("the archive host has no backup request {id}: it forgets them after a week and at a reboot");
+    let answers = join_all(directories.iter().map(|directory| directory.status(id))).await;
+    require_any(&answers)?;
+    if !answers.iter().any(|answer| matches!(answer, Ok(Some(_)))) {
+        let why = format!("no archive host has the backup request {id}: they forget them after a week and at a reboot");
         return Err(Refusal(StatusCode::NOT_FOUND, why));
     }
-    let is_started = files.lines().any(|file| file == log);
-    let log = if is_started { directory.run(&["repo-get", &log]).await? } else { String::new() };
-    Ok(json(&BackupStatus::from_log(id, &log)))
+    let answers = answers.into_iter().map(|answer| answer?.ok_or_else(|| "its host has missed the request".to_owned()));
+    Ok(json(&combine(id, directories.iter().map(|it| it.number.saturating_sub(OFFSET)).zip(answers).collect())))
 }
 
-/// The directory of requests on the archive host.
+fn require_any<T>(answers: &[Result<T, String>]) -> Result<(), Refusal> {
+    let errors: Vec<&str> = answers.iter().filter_map(|answer| answer.as_ref().err().map(String::as_str)).collect();
+    if errors.len() < answers.len() { Ok(()) } else { Err(Refusal::unavailable(errors.join("; "))) }
+}
+
+/// Reports one host after the other, so that attempts are only ever appended. Those without a status come last.
+fn combine(id: BackupId, mut hosts: Vec<(u32, Result<BackupStatus, String>)>) -> BackupStatus {
+    let mut all = BackupStatus { id, state: BackupState::Succeeded, attempts: Vec::new() };
+    hosts.sort_by_key(|(_, status)| status.is_err());
+    for (repository, status) in hosts {
+        let BackupStatus { state, attempts, .. } = status.unwrap_or_else(|error| {
+            let attempt = BackupAttempt { repository, standby: None, percent: 0, label: None, error: Some(error) };
+            BackupStatus { id, state: BackupState::Failed, attempts: vec![attempt] }
+        });
+        all.attempts.extend(attempts);
+        match state {
+            BackupState::Succeeded => {}
+            BackupState::Failed => all.state = state,
+            BackupState::Queued if all.attempts.is_empty() => return BackupStatus { state, ..all },
+            BackupState::Queued | BackupState::Running => return BackupStatus { state: BackupState::Running, ..all },
+        }
+    }
+    all
+}
+
+/// The directory of requests on an archive host.
 struct RequestDirectory<'a> {
     stanza: &'a str,
     config: PathBuf,
+    number: u32,
+    is_down: bool,
 }
 
 impl<'a> RequestDirectory<'a> {
-    fn of(api: &'a Api) -> Result<Self, Refusal> {
+    fn all(api: &'a Api) -> Result<Vec<Self>, Refusal> {
         let Some(Archive::Pgbackrest { stanza, config }) = &api.context.config.archive else {
             let why = "pgha takes backups only with pgBackRest: with a directory archive, use pg_basebackup";
             return Err(Refusal(StatusCode::PRECONDITION_FAILED, why.to_owned()));
@@ -74,18 +108,39 @@ impl<'a> RequestDirectory<'a> {
             let why = "the archive is suspended on this member by a major upgrade";
             return Err(Refusal(StatusCode::PRECONDITION_FAILED, why.to_owned()));
         }
-        Ok(Self { stanza, config: config.with_file_name(CONFIG) })
+        let skipped = Usable { config, directory: &api.context.config.run_dir }.skipped();
+        let config = config.with_file_name(CONFIG);
+        let numbers = usable::configured(&config);
+        if numbers.is_empty() {
+            return Err(Refusal::unavailable(format_args!(
+                "{} names no archive host: run pgha-install",
+                config.display()
+            )));
+        }
+        let is_down = |number: u32| numbers.len() > 1 && skipped.contains(&number.saturating_sub(OFFSET));
+        let directory = |number: u32| Self { stanza, config: config.clone(), number, is_down: is_down(number) };
+        Ok(numbers.iter().copied().map(directory).collect())
+    }
+
+    /// `None` if the host does not have the request.
+    async fn status(&self, id: BackupId) -> Result<Option<BackupStatus>, String> {
+        let (files, log) = (self.run(&[&format!("--filter=^{id}\\."), "repo-ls"]).await?, format!("{id}.log"));
+        let is_started = files.lines().any(|file| file == log);
+        let log = if is_started { self.run(&["repo-get", &log]).await? } else { String::new() };
+        Ok((!files.is_empty()).then(|| BackupStatus::from_log(id, &log)))
     }
 
     /// Runs a `repo-*` command of pgBackRest and returns its output.
-    async fn run(&self, arguments: &[&str]) -> Result<String, Refusal> {
+    async fn run(&self, arguments: &[&str]) -> Result<String, String> {
         let failed = |cause: &str| {
-            Refusal::unavailable(format_args!(
-                "cannot reach the archive host: {cause}; check `systemctl status pgha-pgbackrest` there"
-            ))
+            format!("cannot reach the archive host: {cause}; check `systemctl status pgha-pgbackrest` there")
         };
+        if self.is_down {
+            return Err(failed("its repository is down"));
+        }
         let mut command = Command::new("pgbackrest");
         command.arg(format!("--config={}", self.config.display())).arg(format!("--stanza={}", self.stanza));
+        command.arg(format!("--repo={}", self.number));
         command.args(arguments).current_dir("/");
         let output = command::output(command, TIMEOUT).await.map_err(|error| failed(&error.to_string()))?;
         let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
@@ -94,5 +149,25 @@ impl<'a> RequestDirectory<'a> {
         }
         let error = stderr.lines().chain(stdout.lines()).find_map(|line| LogLine::parse(line).error());
         Err(failed(error.unwrap_or("pgbackrest has failed")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_ends_when_all_hosts_have_and_fails_with_any() {
+        let (id, done) = (BackupId(1), "start 1\nlabel F\nsucceeded\n");
+        let combined = |first: Option<&str>, second: &str| {
+            let first = first.map(|log| BackupStatus::from_log(id, log)).ok_or_else(|| "down".to_owned());
+            let status = combine(id, vec![(1, first), (3, Ok(BackupStatus::from_log(id, second)))]);
+            (status.state, status.attempts.iter().map(|it| it.repository).collect::<Vec<_>>())
+        };
+        assert_eq!(combined(Some("start 1\n"), "start 3\n"), (BackupState::Running, vec![1]));
+        assert_eq!(combined(Some(done), ""), (BackupState::Running, vec![1]));
+        assert_eq!(combined(Some(done), "start 3\nsucceeded\n"), (BackupState::Succeeded, vec![1, 3]));
+        assert_eq!(combined(None, "start 3\n"), (BackupState::Running, vec![3]));
+        assert_eq!(combined(None, "start 3\nsucceeded\n"), (BackupState::Failed, vec![3, 1]));
     }
 }

@@ -23,6 +23,7 @@ use tokio::process::{Child, Command};
 use super::layout;
 use super::store::Record;
 use crate::archive::info::Pgbackrest;
+use crate::archive::usable::{self, Usable};
 use crate::postgres::client::connection::Connection;
 use crate::postgres::config::{auto_conf, line};
 use crate::postgres::datadir::control;
@@ -119,7 +120,9 @@ pub(super) async fn start(
     ]);
     settings.extend(target(record).filter(|_| has_target));
     let settings: String = settings.iter().map(|(name, value)| format!("{name} = {}\n", line::quote(value))).collect();
-    let fetch = [stop_at_gap(config, record).await?, fetch_script(config, record.state.tested_repository())?].concat();
+    let fetch =
+        [stop_at_gap(config, record).await?, Box::pin(fetch_script(config, record.state.tested_repository())).await?]
+            .concat();
     // A user who can reach the socket can also read the data files.
     let files = [("postgresql.conf", &*settings), ("pg_hba.conf", "local all all trust\n"), ("fetch.sh", &fetch)];
     for (name, text) in files.into_iter().chain([("pg_ident.conf", ""), (FETCHED, "")]) {
@@ -194,9 +197,17 @@ async fn stop_at_gap(config: &Config, record: &Record) -> anyhow::Result<String>
 }
 
 /// Runs in the copy's data directory, with the name of a WAL file and the path to put it at.
-fn fetch_script(config: &Config, repository: Option<u32>) -> anyhow::Result<String> {
+async fn fetch_script(config: &Config, repository: Option<u32>) -> anyhow::Result<String> {
     let repo = repository.map(|number| format!(" --repo={number}")).unwrap_or_default();
-    let Pgbackrest { stanza, config: file } = Pgbackrest::of(config)?;
+    let (pgbackrest, root) = (Pgbackrest::of(config)?, layout::root(config));
+    // The member's agent may be stopped, so the copy finds out itself which repositories are down.
+    let mut choices = usable::configured(pgbackrest.config);
+    if repository.is_some() || choices.len() == 1 {
+        choices.clear();
+    }
+    let usable = Usable { config: pgbackrest.config, directory: &root };
+    usable.skip(&usable::find_unusable(pgbackrest, choices, None).await)?;
+    let (stanza, file) = (pgbackrest.stanza, usable.current());
     let word = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
     let (file, data) = (word(&file.to_string_lossy()), word(&layout::data(config).to_string_lossy()));
     Ok(format!(

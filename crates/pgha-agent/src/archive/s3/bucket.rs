@@ -12,7 +12,7 @@ use super::cause::explain;
 use crate::archive::info::{ERRORS_TO_STDERR, Pgbackrest, printed_error};
 
 /// The installer gives S3 this number, even if it is the only repository.
-pub(super) const NUMBER: u32 = 2;
+pub(crate) const NUMBER: u32 = 2;
 
 const TIMEOUT: Duration = Duration::from_secs(45);
 
@@ -21,11 +21,6 @@ pub(super) struct Bucket<'a> {
     pub(super) pgbackrest: Pgbackrest<'a>,
     /// Replaces the configured CA.
     pub(super) ca_file: Option<&'a Path>,
-}
-
-/// The options with which pgBackRest fails for this repository without contacting it, and still serves the other one.
-pub(crate) fn disabling_options() -> [String; 2] {
-    [format!("--repo{NUMBER}-type=posix"), format!("--repo{NUMBER}-path=/nonexistent")]
 }
 
 impl Bucket<'_> {

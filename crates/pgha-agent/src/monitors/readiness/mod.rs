@@ -45,8 +45,9 @@ impl Readiness {
         threads::spawn("readiness-files", move || files::watch(&for_files, &files))?;
         let runtime = runtime::new()?;
         threads::spawn("readiness", move || {
-            runtime.block_on(futures_util::future::join(
+            runtime.block_on(futures_util::future::join3(
                 roles::keep(&context, scope_receiver.clone(), &roles),
+                Box::pin(repository::catch_up(&context, scope_receiver.clone())),
                 repository::watch(&context, scope_receiver, &repository),
             ));
         })?;

@@ -13,11 +13,12 @@ use pgha_core::diagnostics::finding::Finding;
 use tokio::sync::watch;
 
 use super::roles::CheckScope;
-use crate::archive::current_history;
 use crate::archive::info::Pgbackrest;
 use crate::archive::marker::Marker;
 use crate::archive::pgbackrest::{self, Contents};
 use crate::archive::site_state::SiteState;
+use crate::archive::usable::{self, Usable};
+use crate::archive::{backfill, current_history};
 use crate::context::Context;
 
 /// Between two checks.
@@ -34,6 +35,12 @@ const INSTALLATION: Duration = Duration::from_secs(120);
 
 /// The archive host notices a site's promotion within two minutes, and then takes its first backup.
 const PROMOTION: Duration = Duration::from_secs(600);
+
+/// How soon a repository that is back gets the WAL that it has missed. A backup may be waiting for it.
+const BACKFILL_INTERVAL: Duration = Duration::from_secs(2);
+
+const SKIPPED: &str = "it gets no WAL, because it responds too slowly or its stanza is that of another database; after a \
+                       major upgrade, run `pgha-install upgrade --major` again";
 
 /// A finding, and how long it must last before it is reported.
 type Problem = (Finding, Duration);
@@ -63,6 +70,35 @@ pub(super) async fn watch(
     }
 }
 
+/// Runs the backfill on the primary once no repository is skipped any more. The former primary may have skipped one, too.
+pub(super) async fn catch_up(context: &Context, mut scope: watch::Receiver<CheckScope>) {
+    let Some(usable) = Usable::of(&context.config) else { return };
+    while scope.wait_for(|scope| *scope != CheckScope::None).await.is_ok() {
+        let mut is_due = true;
+        let term = async {
+            loop {
+                tokio::time::sleep(BACKFILL_INTERVAL).await;
+                if usable.skips_any() || context.conf.is_archive_suspended() {
+                    continue;
+                }
+                is_due |= usable.take_record();
+                if std::mem::take(&mut is_due)
+                    && usable::configured(usable.config).len() > 1
+                    && let Err(error) = Box::pin(backfill::run(&context.config, usable)).await
+                {
+                    tracing::warn!("cannot give a repository the WAL that it has missed: {error:#}");
+                    is_due = true;
+                    tokio::time::sleep(PAUSE).await;
+                }
+            }
+        };
+        tokio::select! {
+            () = term => {}
+            _ = scope.wait_for(|scope| *scope == CheckScope::None) => {}
+        }
+    }
+}
+
 async fn check_directory(path: &Path) -> Option<Problem> {
     let directory = path.to_owned();
     let allowed = tokio::task::spawn_blocking(move || access(&directory, AccessFlags::W_OK | AccessFlags::X_OK));
@@ -85,7 +121,8 @@ async fn check_repositories(context: &Context, stanza: &str, config: &Path, is_p
         Err(error) => return unusable(format!("{error:#}"), BRIEF),
     };
     let is_alone = repositories.len() == 1;
-    // An unreadable repository blocks archiving, so it comes first.
+    let skipped = Usable { config, directory: &context.config.run_dir }.skipped();
+    // An unreadable repository gets no WAL, so it comes first.
     repositories.sort_by_key(|(_, contents)| contents.is_ok());
     // It must not hide a worse problem of the next repository.
     let mut unexpired = None;
@@ -96,6 +133,7 @@ async fn check_repositories(context: &Context, stanza: &str, config: &Path, is_p
             Ok(contents) if contents == Contents::default() && !may_be_empty => {
                 unusable(format!("{name}{empty}"), INSTALLATION)
             }
+            Ok(_) if skipped.contains(&number) && !may_be_empty => unusable(format!("{name}{SKIPPED}"), INSTALLATION),
             Ok(contents) if is_primary => {
                 if let Err(error) = current_history::requeue_if_missing(context, number).await {
                     tracing::debug!(%error, repository = number, "cannot check for the history file");

@@ -9,6 +9,7 @@ use super::files::ConfigFiles;
 use super::restore_gate;
 use crate::archive::other_site::SUBCOMMAND;
 use crate::archive::s3::owner::OwnFiles;
+use crate::archive::usable::Usable;
 use crate::postgres::datadir::synchronous_push;
 
 impl ConfigFiles {
@@ -97,7 +98,13 @@ impl ConfigFiles {
             literal(&format!(r#"{binary} archive {SUBCOMMAND} --config={config} "$1" "$2""#))
         });
         let size = self.segment_size().unwrap_or(SegmentSize::USUAL);
-        restore_gate::script(&self.config, &literal(&self.fetch_function()), other.as_deref(), size)
+        // This replaces the command's first argument, `--config`.
+        let usable = Usable::of(&self.config).map(|usable| {
+            let copy = literal(&word(&usable.copy()));
+            format!("[ ! -e {copy} ] || pgbackrest() {{ shift; command pgbackrest --config={copy} \"$@\"; }}\n")
+        });
+        let gate = restore_gate::script(&self.config, &literal(&self.fetch_function()), other.as_deref(), size);
+        [usable.unwrap_or_default(), gate].concat()
     }
 
     /// The body of a shell function that fetches from the cluster's own archive.

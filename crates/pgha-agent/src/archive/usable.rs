@@ -1,0 +1,121 @@
+//! Leaves the repositories that are down out of pgBackRest's configuration.
+//!
+//! `archive-push` fails unless every repository takes the file, and `archive-get` first waits for each one. Neither has an option
+//! that skips a repository, so they get a copy of the configuration without it. The copy exists only while one is skipped.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use std::{fs, io};
+
+use futures_util::future::join_all;
+use pgha_core::config::{Archive, Config};
+use pgha_core::types::name::SystemId;
+use pgha_host::files;
+
+use super::info::Pgbackrest;
+
+/// A repository that is slower gets its WAL later.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The N of each `repoN` option. Running pgBackRest would contact the repositories, and it reports an unreadable file.
+pub(crate) fn configured(config: &Path) -> BTreeSet<u32> {
+    fs::read_to_string(config).unwrap_or_default().lines().filter_map(repository_of).collect()
+}
+
+fn repository_of(line: &str) -> Option<u32> {
+    line.strip_prefix("repo")?.split_once('-')?.0.parse().ok()
+}
+
+/// Those of `repositories` that do not respond, have no stanza, or have that of another database than `system`.
+pub(crate) async fn find_unusable(
+    pgbackrest: Pgbackrest<'_>,
+    repositories: impl IntoIterator<Item = u32>,
+    system: Option<SystemId>,
+) -> BTreeSet<u32> {
+    let probes = repositories.into_iter().map(|number| probe(pgbackrest, number, system));
+    join_all(probes).await.into_iter().flatten().collect()
+}
+
+/// Returns `number` if that repository is unusable.
+async fn probe(pgbackrest: Pgbackrest<'_>, number: u32, system: Option<SystemId>) -> Option<u32> {
+    let repo = format!("--repo={number}");
+    let info = tokio::time::timeout(PROBE_TIMEOUT, pgbackrest.info(&[&repo, "--io-timeout=1"])).await;
+    let stanza = info.ok().and_then(Result::ok).unwrap_or_default();
+    let is_usable = stanza.wal(number).is_some() && system.is_none_or(|system| stanza.belongs_to(system));
+    (!is_usable).then_some(number)
+}
+
+/// A configuration file, and the directory for its copy.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Usable<'a> {
+    pub(crate) config: &'a Path,
+    pub(crate) directory: &'a Path,
+}
+
+impl<'a> Usable<'a> {
+    /// That of a member, which its agent keeps up to date.
+    pub(crate) fn of(member: &'a Config) -> Option<Self> {
+        let Some(Archive::Pgbackrest { config, .. }) = &member.archive else { return None };
+        Some(Self { config, directory: &member.run_dir })
+    }
+
+    pub(crate) fn copy(self) -> PathBuf {
+        self.directory.join(self.config.file_name().unwrap_or_default()).with_added_extension("usable")
+    }
+
+    /// The file to run pgBackRest with.
+    pub(crate) fn current(self) -> PathBuf {
+        if self.skips_any() { self.copy() } else { self.config.to_owned() }
+    }
+
+    pub(crate) fn skips_any(self) -> bool {
+        self.copy().exists()
+    }
+
+    pub(crate) fn skipped(self) -> BTreeSet<u32> {
+        &configured(self.config) - &configured(&self.current())
+    }
+
+    /// Skips these repositories and no others. If that would leave none, all stay, so that pgBackRest reports the causes.
+    pub(crate) fn skip(self, repositories: &BTreeSet<u32>) -> io::Result<()> {
+        let all = configured(self.config);
+        if all.is_disjoint(repositories) || all.is_subset(repositories) {
+            return files::remove(&self.copy());
+        }
+        let text = fs::read_to_string(self.config)?;
+        let stays = |line: &&str| repository_of(line).is_none_or(|number| !repositories.contains(&number));
+        let text: String = text.lines().filter(stays).flat_map(|line| [line, "\n"]).collect();
+        fs::write(self.record(), "")?;
+        files::replace(&self.copy(), text.as_bytes())
+    }
+
+    /// Whether a repository was skipped since the last call.
+    pub(crate) fn take_record(self) -> bool {
+        fs::remove_file(self.record()).is_ok()
+    }
+
+    fn record(self) -> PathBuf {
+        self.directory.join("repository-skipped")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_copy_exists_only_while_some_but_not_all_repositories_are_skipped() {
+        let directory = tempfile::tempdir().unwrap();
+        let config = directory.path().join("pgbackrest.conf");
+        fs::write(&config, "[global]\nrepo1-host=a\nrepo13-path=/b\nrepo1-cipher-pass=c\nprocess-max=2\n").unwrap();
+        let usable = Usable { config: &config, directory: directory.path() };
+        usable.skip(&[1].into()).unwrap();
+        assert_eq!(fs::read_to_string(usable.current()).unwrap(), "[global]\nrepo13-path=/b\nprocess-max=2\n");
+        assert_eq!((usable.skipped(), usable.take_record(), usable.take_record()), ([1].into(), true, false));
+        for skipped in [BTreeSet::new(), [2].into(), [1, 13].into()] {
+            usable.skip(&[13].into()).and_then(|()| usable.skip(&skipped)).unwrap();
+            assert_eq!((usable.current(), usable.skipped()), (config.clone(), BTreeSet::new()), "{skipped:?}");
+        }
+    }
+}
