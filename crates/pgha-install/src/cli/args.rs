@@ -201,6 +201,10 @@ pub(crate) enum Verb {
         /// Also delete databases, backups and other data
         #[arg(long)]
         with_data: bool,
+
+        /// Go ahead even if no other repository can restore a part of the recovery window
+        #[arg(long)]
+        abandon_backups: bool,
     },
     /// Replace a host, which may be down, with a new one that has the same roles; updates the inventory
     Replace {
@@ -221,6 +225,10 @@ pub(crate) enum Verb {
         /// Its address on the cluster network, if different
         #[arg(long, value_name = "ADDRESS")]
         cluster_address: Option<String>,
+
+        /// Go ahead even if no other repository can restore a part of the recovery window
+        #[arg(long)]
+        abandon_backups: bool,
     },
     /// Stop the cluster and uninstall pgha from all hosts; data is kept
     Destroy {

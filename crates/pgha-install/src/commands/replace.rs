@@ -33,8 +33,9 @@ pub(crate) async fn run(context: &Context, old: &str, new: &Successor) -> Result
 
     if let Some(listed) = before.hosts.iter().find(|host| host.name.as_str() == new.name && !keeps_name) {
         // An interrupted run has added the new host, and left the old one only the roles that clients use.
-        let is_retired = old.roles.iter().all(|role| registry::kept_during_replacement().contains(role));
-        if !is_retired || !old.roles.is_subset(&listed.roles) {
+        let roles = before.declared_roles(old);
+        let is_retired = roles.iter().all(|role| registry::kept_during_replacement().contains(role));
+        if !is_retired || !roles.is_subset(&listed.roles) {
             return Err(CommandError::Usage(format!(
                 "{} is already in the inventory: assign it the roles of {} there, and run `pgha-install`",
                 new.name, old.name
@@ -96,9 +97,7 @@ impl Replacement<'_> {
 
     /// Converges the hosts to `cluster`, which contains the new host.
     async fn install_new_host(&self, cluster: &Cluster, leaving: Leaving) -> Result<Outcome, CommandError> {
-        for notice in
-            registry::ALL.iter().filter_map(|role| role.removal().replacement_notice(self.old, &self.new.name))
-        {
+        for notice in registry::ALL.iter().filter_map(|role| role.removal().replacement_notice(self.old)) {
             self.context.remark(notice);
         }
         converge_sites(self.context, &self.context.blueprint_of(cluster.clone(), leaving)?).await

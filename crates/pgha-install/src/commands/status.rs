@@ -23,7 +23,7 @@ use crate::output::event::Event;
 use crate::output::status::HostStatus;
 use crate::preflight;
 use crate::roles::descriptor::{State, StatusColumn};
-use crate::roles::registry;
+use crate::roles::{numbered_repositories, registry};
 
 /// How many entries of the run log are shown.
 const RECENT_RUNS: usize = 5;
@@ -50,7 +50,8 @@ pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
         let site = site.map(|site| summarize(&site, None));
         let copies = || members().zip(&copies).filter_map(|(remote, copies)| Some((remote, copies.as_ref()?)));
         let stored = copies().filter_map(|(_, it)| it.last_test.clone());
-        let restore_tests = current_tests(&blueprint.cluster, known.into_iter().flatten().chain(stored));
+        let repositories: Vec<u32> = numbered_repositories(cluster, &facts).into_keys().collect();
+        let restore_tests = current_tests(&repositories, known.into_iter().flatten().chain(stored));
         // Without a plan there are no differences to show; an installation reports why it failed.
         let (plans, database) =
             Plan::make(&blueprint, &facts).map(|plan| (plan.hosts, plan.database)).unwrap_or_default();
@@ -75,9 +76,10 @@ pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
         hosts.reporter.report(&Event::Status {
             hosts: statuses,
             measured: measurements::load(&measurements::path(&context.options.inventory)),
-            last_backup: facts.values().find_map(|facts| {
-                registry::ALL.iter().find_map(|role| role.reporting().last_backup(&blueprint.cluster, facts))
-            }),
+            last_backup: facts
+                .values()
+                .filter_map(|facts| registry::ALL.iter().find_map(|role| role.reporting().last_backup(cluster, facts)))
+                .max(),
             runs: run_log::recent(facts.values(), RECENT_RUNS),
             restore_test: restore_tests.last().cloned(),
             restore_tests,
@@ -102,13 +104,9 @@ async fn known_tests(remote: &Remote<'_>) -> Vec<TestResult> {
 }
 
 /// The last test of each repository that the inventory still has, oldest first.
-fn current_tests(cluster: &Cluster, results: impl IntoIterator<Item = TestResult>) -> Vec<TestResult> {
+fn current_tests(repositories: &[u32], results: impl IntoIterator<Item = TestResult>) -> Vec<TestResult> {
     let mut tests = TestResult::per_repository(results);
-    tests.retain(|test| match test.repository {
-        Some(1) => cluster.backups().is_some_and(|backups| backups.local.is_some()),
-        Some(_) => cluster.s3().is_some(),
-        None => true,
-    });
+    tests.retain(|test| test.repository.is_none_or(|number| repositories.contains(&number)));
     tests
 }
 
@@ -193,15 +191,8 @@ mod tests {
                 {"member":"db1","started":"2027-01-31T05:00:00Z","duration_seconds":1,"repository":1}]"#,
         )
         .unwrap();
-        let shown = |keys: &str| {
-            let hosts =
-                "hosts = [{ name = 'db1', address = '10.0.0.1', roles = ['postgres', 'zookeeper', 'archive'] }]";
-            let cluster =
-                crate::inventory::parse("t", &format!("{hosts}\n[archive]\nkind = 'pgbackrest'\n{keys}")).unwrap();
-            current_tests(&cluster, results.clone())
-        };
-        assert_eq!(shown("s3 = { endpoint = 's3.example.com', bucket = 'backups' }"), results);
-        assert_eq!(shown(""), results[1..]);
+        assert_eq!(current_tests(&[1, 2], results.clone()), results);
+        assert_eq!(current_tests(&[1, 3], results.clone()), results[1..]);
     }
 
     #[test]

@@ -12,11 +12,11 @@ use crate::engine::outcome::Outcome;
 use crate::engine::plan::HostPlan;
 use crate::engine::stages::{self, Hosts};
 use crate::host::facts::Facts;
-use crate::host::remote::Remote;
+use crate::host::remote::{Remote, archive_hosts};
 use crate::host::sql::Psql;
-use crate::inventory::model::{Archive, Cluster};
+use crate::inventory::model::Cluster;
 use crate::output::event::Failure;
-use crate::roles::pgbackrest::names::{CONFIG, UNIT};
+use crate::roles::pgbackrest::names::{CONFIG, UNIT, backup_config};
 use crate::roles::postgres::names::AGENT_BINARY;
 use crate::ssh::quote;
 
@@ -28,7 +28,7 @@ const BACKUP_UNITS: &str = "'pgha-backup*.service' 'pgha-archive-check*.service'
 /// `primary` runs the blueprint's version, and archiving is still suspended. It can be repeated, also after archiving has resumed.
 pub(crate) async fn upgrade_archive(hosts: &Hosts<'_>, primary: &Remote<'_>) -> Result<(), Outcome> {
     let cluster = &hosts.blueprint.cluster;
-    let Archive::Pgbackrest { host, .. } = &cluster.archive else {
+    let Some(backups) = cluster.backups() else {
         let command = format!("{AGENT_BINARY} major archive");
         let moved = hosts.timed_step(primary, STEP, as_postgres(primary, &command)).await;
         return moved.map(drop).map_err(|failure| hosts.fail(failure));
@@ -36,26 +36,37 @@ pub(crate) async fn upgrade_archive(hosts: &Hosts<'_>, primary: &Remote<'_>) -> 
     // The data directories can be resolved only once they exist.
     let facts = Box::pin(stages::gather(hosts)).await?;
     hosts.require_all(join_all(hosts.remotes.iter().map(|remote| configure(hosts, remote, &facts))).await)?;
-    let (remote, program) = if let Some(remote) = hosts.remotes.iter().find(|remote| remote.name() == *host) {
-        (remote, format!("pgbackrest --config={CONFIG}"))
-    } else {
+    let (reachable, unreachable) = archive_hosts(cluster, &hosts.remotes);
+    let mut upgrades: Vec<(&Remote<'_>, String)> =
+        reachable.into_iter().map(|it| (it, format!("pgbackrest --config={}", backup_config(it.host)))).collect();
+    for host in unreachable {
         // The upgrade goes on, so that the host can be replaced. Its repository rejects the WAL of another version.
         hosts.remark(format!(
-            "the archive host {host} is unreachable: the primary keeps its WAL until it is back or replaced"
+            "the archive host {host} is unreachable: its repository gets no WAL until it is replaced, or is back and this \
+             command runs again. If there is no other one, the primary keeps its WAL"
         ));
-        if cluster.s3().is_none() {
-            return Ok(());
+        if backups.repositories.iter().any(|it| it.host == host && it.s3().is_some()) {
+            upgrades.push((primary, s3_only()));
         }
-        (primary, s3_only())
-    };
-    let upgraded = hosts.timed_step(remote, STEP, upgrade_stanza(cluster, remote, &program, primary)).await;
-    upgraded.map_err(|failure| hosts.fail(failure))
+    }
+    let mut outdated = Vec::new();
+    for (remote, program) in upgrades {
+        let pgbackrest = format!("{program} --stanza={} --log-level-stderr=warn", cluster.name);
+        if prepare(cluster, remote, &pgbackrest, primary).await.map_err(|failure| hosts.fail(failure))? {
+            outdated.push((remote, format!("{pgbackrest} stanza-upgrade")));
+        }
+    }
+    // pgBackRest finds the primary itself, and only warns of members that are stopped.
+    for (remote, command) in outdated {
+        hosts.timed_step(remote, STEP, as_postgres(remote, &command)).await.map_err(|failure| hosts.fail(failure))?;
+    }
+    Ok(())
 }
 
-/// pgBackRest on a member, without the archive host's repository: `stanza-upgrade` has no `--repo`. The archiver may hold the
+/// pgBackRest on a member, without the hosts' repositories: `stanza-upgrade` has no `--repo`. The archiver may hold the
 /// usual lock while it waits for that host.
 fn s3_only() -> String {
-    format!("grep -v ^repo1- {CONFIG} | pgbackrest --config=/dev/stdin --lock-path=/run/pgbackrest/stanza-create")
+    format!("grep -v '^repo[^2]-' {CONFIG} | pgbackrest --config=/dev/stdin --lock-path=/run/pgbackrest/stanza-create")
 }
 
 /// Applies pgBackRest's part of a host's plan. Its TLS server reads the configuration only when it starts.
@@ -69,21 +80,20 @@ async fn configure(hosts: &Hosts<'_>, remote: &Remote<'_>, facts: &BTreeMap<Stri
     Ok(())
 }
 
-/// pgBackRest finds the primary itself, and only warns of members that are stopped.
-async fn upgrade_stanza(
+/// Whether the repositories of `remote` need `stanza-upgrade`. If so, it cancels that host's backups.
+async fn prepare(
     cluster: &Cluster,
     remote: &Remote<'_>,
-    program: &str,
+    pgbackrest: &str,
     primary: &Remote<'_>,
-) -> Result<(), Failure> {
+) -> Result<bool, Failure> {
     const SYSTEM_ID: &str = "SELECT to_json(system_identifier) FROM pg_control_system()";
     let id: Option<i64> = Psql::member(cluster).probe(primary, SYSTEM_ID).await;
     let id = id.ok_or_else(|| primary.failure(STEP, "PostgreSQL does not report its system identifier"))?;
-    let pgbackrest = format!("{program} --stanza={} --log-level-stderr=warn", cluster.name);
     let info = as_postgres(remote, &format!("{pgbackrest} --output=json info")).await?;
     let stanza = Stanza::parse(info.as_bytes()).map_err(|error| remote.failure(STEP, error.to_string()))?;
     if stanza.belongs_to(SystemId(id.cast_unsigned())) {
-        return Ok(());
+        return Ok(false);
     }
     // A backup of the other version cannot complete, and holds a lock that `stanza-upgrade` needs.
     // The runtime directories record which repositories a retry skips.
@@ -91,7 +101,7 @@ async fn upgrade_stanza(
         "systemctl stop {BACKUP_UNITS} && systemctl reset-failed {BACKUP_UNITS} && rm -f /run/pgha-backup*/repo?"
     );
     remote.run_checked(STEP, &cancel).await?;
-    as_postgres(remote, &format!("{pgbackrest} stanza-upgrade")).await.map(drop)
+    Ok(true)
 }
 
 async fn as_postgres(remote: &Remote<'_>, command: &str) -> Result<String, Failure> {

@@ -52,10 +52,16 @@ pub(crate) fn changes(cluster: &Cluster, facts: &Facts, with_data: bool) -> Vec<
         let remove = Operation::RemoveFile { path: path.to_owned(), sum: sum.clone() };
         add(Phase::Cluster, format!("file {path}"), Change::new(ChangeKind::Remove, remove));
     }
-    let data: Vec<String> = installed().flat_map(|role| role.removal().data_directories(cluster, facts)).collect();
+    // A host keeps its data when it loses a role.
+    let owners =
+        registry::ALL.iter().filter(|role| has(role.main_unit()) || role.removal().describe_data(facts).is_some());
+    let data: Vec<String> = owners.flat_map(|role| role.removal().data_directories(cluster, facts)).collect();
     if with_data && !data.is_empty() {
-        let danger = Danger::Loss(format!("its data will be deleted: {}", data.join(", ")));
-        let remove = Change::new(ChangeKind::Remove, run_script("delete the data", DELETE_DATA.command(&data)));
+        let contents = registry::ALL.iter().filter_map(|role| role.removal().describe_data(facts));
+        let contents: String = contents.map(|it| format!(", including {it}")).collect();
+        let danger = Danger::Loss(format!("its data will be deleted: {}{contents}", data.join(", ")));
+        let script = run_script(&format!("delete the data{contents}"), DELETE_DATA.command(&data));
+        let remove = Change::new(ChangeKind::Remove, script);
         add(Phase::Cluster, "data".to_owned(), remove.with_danger(Some(danger)));
     }
     let paths = |kind| resources(kind).into_iter().map(|(path, _)| path).collect::<BTreeSet<&str>>().into_iter();

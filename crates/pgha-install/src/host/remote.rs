@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::host::hint::hint;
 use crate::host::progress;
-use crate::inventory::model::Host;
+use crate::inventory::model::{Cluster, Host};
 use crate::output::event::Failure;
 use crate::ssh::{Output, Session, SshError};
 
@@ -78,6 +78,21 @@ impl Remote<'_> {
             _ => String::new(),
         }
     }
+}
+
+/// The archive hosts among `remotes`, and the names of the others.
+pub(crate) fn archive_hosts<'a, 'b>(
+    cluster: &'a Cluster,
+    remotes: &'a [Remote<'b>],
+) -> (Vec<&'a Remote<'b>>, Vec<&'a str>) {
+    let (mut reachable, mut unreachable) = (Vec::new(), Vec::new());
+    for host in cluster.archive_hosts() {
+        match remotes.iter().find(|remote| remote.host.name == host.name) {
+            Some(remote) => reachable.push(remote),
+            None => unreachable.push(host.name.as_str()),
+        }
+    }
+    (reachable, unreachable)
 }
 
 #[cfg(test)]

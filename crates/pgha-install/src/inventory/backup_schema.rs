@@ -33,7 +33,7 @@ pub struct S3Section {
     pub token_file: Option<String>,
     /// The CA certificate of the server, if the hosts do not trust it yet.
     pub ca_file: Option<PathBuf>,
-    /// Whether WAL and backups are encrypted. Defaults to `archive.encrypt`.
+    /// Whether WAL and backups are encrypted. Defaults to `archive.encrypt`, and otherwise to true for a new repository.
     pub encrypt: Option<bool>,
     /// Number of full backups to retain, if it differs from `[archive]`.
     pub keep_full: Option<u32>,

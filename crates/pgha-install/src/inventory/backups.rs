@@ -6,13 +6,16 @@ use std::path::PathBuf;
 use super::backup_schema::UriStyle;
 use super::schedule::{TimeOfDay, Weekday};
 
+/// How many hosts may have a repository.
+pub const MAX_HOSTS: u8 = 8;
+
 /// Where and when backups are taken. There is at least one repository.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Backups {
-    /// The repository on the archive host.
-    pub local: Option<Repository>,
-    /// The repository in an object store.
-    pub s3: Option<S3>,
+    /// Those on hosts, and then the one in an object store.
+    pub repositories: Vec<Repository>,
+    /// The host that has the role `archive` only because the inventory names a single repository.
+    pub added_host: Option<String>,
     /// The daily start times; `None` for the default, a random time from 02:30 to 03:00.
     pub schedule: Option<BTreeSet<TimeOfDay>>,
     /// The days of full backups.
@@ -23,15 +26,29 @@ pub struct Backups {
     pub restore_test: RestoreTest,
 }
 
-/// The settings that every repository has.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// A place for WAL and backups.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Repository {
+    /// The name of the host that takes its backups.
+    pub host: String,
+    /// Where they are stored.
+    pub storage: Storage,
     /// When full backups expire.
     pub retention: Retention,
     /// The number of differential backups to retain; all of the retained full backups' if `None`.
     pub keep_diff: Option<u32>,
-    /// Whether WAL and backups are encrypted.
-    pub encrypt: bool,
+}
+
+/// Where a repository is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Storage {
+    /// On the disk of its host.
+    Disk {
+        /// Whether WAL and backups are encrypted.
+        encrypt: bool,
+    },
+    /// In an object store.
+    S3(Box<S3>),
 }
 
 /// When a full backup expires, with its differential backups and WAL.
@@ -46,8 +63,8 @@ pub enum Retention {
 /// A repository in an S3-compatible object store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct S3 {
-    /// Its retention and encryption.
-    pub repository: Repository,
+    /// Whether WAL and backups are encrypted. If `None`, they are unless the repository exists without encryption.
+    pub encrypt: Option<bool>,
     /// DNS name of the server.
     pub endpoint: String,
     /// Its HTTPS port.
@@ -103,9 +120,43 @@ pub struct RestoreTest {
 }
 
 impl Backups {
-    /// Whether any repository needs the passphrase.
+    /// Whether the inventory asks for the encryption of any repository.
     pub fn is_encrypted(&self) -> bool {
-        self.local.iter().chain(self.s3.as_ref().map(|s3| &s3.repository)).any(|repository| repository.encrypt)
+        self.repositories.iter().any(|repository| match &repository.storage {
+            Storage::Disk { encrypt } => *encrypt,
+            Storage::S3(s3) => s3.encrypt == Some(true),
+        })
+    }
+
+    /// The repository in an object store.
+    pub fn s3(&self) -> Option<&S3> {
+        self.repositories.iter().find_map(Repository::s3)
+    }
+
+    /// Whether a repository is on the disk of this host.
+    pub fn has_disk_on(&self, host: &str) -> bool {
+        self.repositories.iter().any(|it| it.host == host && it.s3().is_none())
+    }
+
+    /// The length of the recovery window at its shortest, as long as only scheduled backups are taken.
+    pub fn retained_days(&self) -> u32 {
+        let per_week = u32::try_from(self.full_on.len()).unwrap_or(1).max(1);
+        let days = |repository: &Repository| match repository.retention {
+            Retention::Days(days) => days,
+            // Right after an expire, the WAL begins with the oldest of these backups.
+            Retention::Count(count) => count.saturating_sub(1) / per_week * 7 + count.saturating_sub(1) % per_week,
+        };
+        self.repositories.iter().map(days).max().unwrap_or(0)
+    }
+}
+
+impl Repository {
+    /// Its object store, unless it is on a disk.
+    pub fn s3(&self) -> Option<&S3> {
+        match &self.storage {
+            Storage::Disk { .. } => None,
+            Storage::S3(s3) => Some(s3),
+        }
     }
 }
 

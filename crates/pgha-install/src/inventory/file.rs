@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize as _;
 use toml::de::{DeTable, Deserializer};
 
-use super::backups::CaFile;
+use super::backups::{CaFile, Storage};
 use super::error::{InventoryError, RECLAIM};
 use super::model::{Archive, Cluster, Pairing};
 use super::problem::{Problem, Problems};
@@ -177,7 +177,13 @@ fn load_alone(path: &Path, text: &str) -> Result<Cluster, InventoryError> {
 
 /// Each with the key that names it.
 fn ca_files(cluster: &mut Cluster) -> impl Iterator<Item = (&'static str, &mut CaFile)> {
-    let own = if let Archive::Pgbackrest { backups, .. } = &mut cluster.archive { backups.s3.as_mut() } else { None };
+    let own = match &mut cluster.archive {
+        Archive::Pgbackrest { backups } => backups.repositories.iter_mut().find_map(|it| match &mut it.storage {
+            Storage::S3(s3) => Some(&mut **s3),
+            Storage::Disk { .. } => None,
+        }),
+        Archive::Directory { .. } => None,
+    };
     let source = cluster.clone_source.as_mut().map(|source| &mut source.s3);
     let external = match cluster.standby_cluster.as_mut().map(|section| &mut section.source) {
         Some(Source::External(source)) => source.ca.as_mut().map(|ca| ("standby_cluster.sslrootcert", ca)),

@@ -1,4 +1,6 @@
-//! The groups of hosts that every procedure distinguishes: members, ZooKeeper servers and balancers.
+//! The groups of hosts that every procedure distinguishes: members, ZooKeeper servers, balancers and archive hosts.
+
+use std::collections::BTreeSet;
 
 use super::model::{ClientPath, Cluster, Host};
 use super::role::Role;
@@ -36,7 +38,19 @@ impl Cluster {
         self.with(Role::Haproxy)
     }
 
-    /// How clients reach one of them.
+    /// The hosts that take backups, in the order of the inventory.
+    pub fn archive_hosts(&self) -> impl Iterator<Item = &Host> {
+        let repositories = self.backups().map(|backups| backups.repositories.as_slice()).unwrap_or_default();
+        self.hosts.iter().filter(move |host| repositories.iter().any(|it| it.host == host.name.as_str()))
+    }
+
+    /// The roles that the inventory's text gives a host.
+    pub fn declared_roles(&self, host: &Host) -> BTreeSet<Role> {
+        let is_added = self.backups().is_some_and(|it| it.added_host.as_deref() == Some(host.name.as_str()));
+        host.roles.iter().copied().filter(|role| !is_added || *role != Role::Archive).collect()
+    }
+
+    /// How clients reach a balancer.
     pub fn client_path(&self) -> ClientPath {
         match &self.virtual_ip {
             Some(virtual_ip) => ClientPath::VirtualIp(virtual_ip.address),

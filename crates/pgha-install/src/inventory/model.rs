@@ -156,10 +156,8 @@ pub struct Pairing {
 /// Where WAL is archived.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Archive {
-    /// pgBackRest repositories, into which this host takes backups.
+    /// pgBackRest repositories.
     Pgbackrest {
-        /// Name of the host with role `archive`.
-        host: String,
         /// The repositories and schedules.
         backups: Box<Backups>,
     },
@@ -329,7 +327,7 @@ impl Cluster {
 
     /// Its S3 repository.
     pub fn s3(&self) -> Option<&S3> {
-        self.backups()?.s3.as_ref()
+        self.backups()?.s3()
     }
 
     /// The hosts with a role, in the order of the inventory.
@@ -340,7 +338,7 @@ impl Cluster {
     /// The repositories and schedules; `None` with a directory archive.
     pub fn backups(&self) -> Option<&Backups> {
         match &self.archive {
-            Archive::Pgbackrest { backups, .. } => Some(backups),
+            Archive::Pgbackrest { backups } => Some(backups),
             Archive::Directory { .. } => None,
         }
     }

@@ -12,7 +12,7 @@ pub enum Role {
     Zookeeper,
     /// The load balancer.
     Haproxy,
-    /// The repository of the WAL archive and of backups.
+    /// A repository for WAL and backups.
     Archive,
 }
 

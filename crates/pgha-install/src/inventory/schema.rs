@@ -139,14 +139,13 @@ pub struct SshSection {
 #[derive(Debug, Clone, Deserialize, schemars::JsonSchema)]
 #[serde(tag = "kind", rename_all = "lowercase", deny_unknown_fields)]
 pub enum ArchiveSection {
-    /// A pgBackRest repository on the host with role `archive`.
+    /// pgBackRest repositories, on the hosts with the role `archive` or in an object store.
     Pgbackrest {
-        /// Number of full backups to retain.
+        /// Number of full backups to retain, instead of `keep_days`.
         keep_full: Option<u32>,
         /// Whether WAL and backups are encrypted.
-        #[serde(default)]
-        encrypt: bool,
-        /// Number of days to keep restorable, instead of `keep_full`.
+        encrypt: Option<bool>,
+        /// Number of days to keep restorable.
         keep_days: Option<u32>,
         /// Number of differential backups to retain.
         keep_diff: Option<u32>,
@@ -156,8 +155,10 @@ pub enum ArchiveSection {
         full_on: Option<BTreeSet<Weekday>>,
         /// Number of processes that archive WAL.
         processes: Option<u8>,
-        /// Whether the archive host has a repository on its own disk.
+        /// Whether each archive host has a repository on its own disk.
         local: Option<bool>,
+        /// Whether another host gets a repository if the inventory names only one, on a host.
+        second_repository: Option<bool>,
         /// Section `[archive.s3]`.
         s3: Option<Box<S3Section>>,
         /// Section `[archive.restore_test]`.

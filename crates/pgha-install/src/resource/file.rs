@@ -17,7 +17,7 @@ pub struct File {
     content: Content,
     access: Access,
     shown: bool,
-    hidden: Vec<&'static str>,
+    hidden: Vec<String>,
     check: Option<String>,
     package: Option<String>,
     disturbance: Option<String>,
@@ -65,8 +65,8 @@ impl File {
 
     /// In plans, hides the rest of each line that starts with `prefix`.
     #[must_use]
-    pub fn redacts(mut self, prefix: &'static str) -> Self {
-        self.hidden.push(prefix);
+    pub fn redacts(mut self, prefix: impl Into<String>) -> Self {
+        self.hidden.push(prefix.into());
         self
     }
 
@@ -75,7 +75,7 @@ impl File {
         if self.hidden.is_empty() {
             return text.to_owned();
         }
-        let prefix = |line: &str| self.hidden.iter().find(|prefix| line.starts_with(**prefix));
+        let prefix = |line: &str| self.hidden.iter().find(|prefix| line.starts_with(prefix.as_str()));
         let line = |line: &str| prefix(line).map_or_else(|| line.to_owned(), |prefix| format!("{prefix}…"));
         text.lines().map(|text| line(text) + "\n").collect()
     }

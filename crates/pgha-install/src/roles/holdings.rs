@@ -92,7 +92,7 @@ pub(crate) fn credential_files(cluster: &Cluster, host: &Host) -> Vec<(Credentia
 /// The files that the inventory names, each with a path that it may have on the hosts.
 fn named_files(cluster: &Cluster) -> Vec<(PathBuf, &'static str)> {
     let mut files = Vec::new();
-    if let Some(ca) = cluster.backups().and_then(|backups| backups.s3.as_ref()?.ca.as_ref()) {
+    if let Some(ca) = cluster.s3().and_then(|s3| s3.ca.as_ref()) {
         files.push((ca.path.clone(), S3_CA_FILE));
     }
     if let Some(ca) = cluster.clone_source.as_ref().and_then(|source| source.s3.ca.as_ref()) {

@@ -35,7 +35,7 @@ fn write_inventory(site: &Site<'_>, zookeepers: [&str; 3]) -> Result<()> {
 pub(crate) fn warnings(site: &Site<'_>) -> Result<String> {
     write_inventory(site, DATABASES)?;
     let plan = site.install(&site.inventory(), &["--plan"])?;
-    let expected = [MAJORITY, "zone `c` would take all balancers", "zone `c` would take the only backup repository"];
+    let expected = [MAJORITY, "zone `c` would take all balancers", "zone `c` would take all backups"];
     ensure!(plan.code == Some(0) && expected.iter().all(|it| plan.text.contains(it)), "{}", plan.text);
     Ok(format!("{} warnings", expected.len()))
 }

@@ -83,13 +83,7 @@ impl<'a> Layout<'a> {
             )),
             _ => None,
         };
-        let backups = self.member_with(Role::Archive).map(|host| {
-            format!(
-                "{} is a database host and holds the only copy of the backups; with 4 or more hosts they are kept apart",
-                host.name
-            )
-        });
-        availability.into_iter().chain(backups).collect()
+        availability.into_iter().collect()
     }
 
     fn member_with(&self, role: Role) -> Option<&PlacedHost<'a>> {
@@ -97,7 +91,7 @@ impl<'a> Layout<'a> {
     }
 }
 
-/// Redundancy comes first: three members with ZooKeeper, then an archive apart from them, then two HAProxy hosts.
+/// Redundancy comes first: three members with ZooKeeper, then a repository apart from them, then two HAProxy hosts.
 fn roles(index: usize, members: usize, hosts: usize, applications: usize) -> Vec<Role> {
     let zookeeper = match members {
         // A second server would tolerate no failure either. The first host becomes the primary, so it gets none.
@@ -115,7 +109,7 @@ fn roles(index: usize, members: usize, hosts: usize, applications: usize) -> Vec
         (Role::Postgres, 0..members),
         (Role::Zookeeper, zookeeper),
         (Role::Haproxy, haproxy),
-        (Role::Archive, hosts - 1..hosts),
+        (Role::Archive, hosts.saturating_sub(2)..hosts),
     ];
     ranges.into_iter().filter(|(_, range)| range.contains(&index)).map(|(role, _)| role).collect()
 }

@@ -103,7 +103,7 @@ postgres = {postgres}
 [[databases]]
 name = {database}
 
-# Keep the number of ZooKeeper hosts odd. The host with the role `archive` stores the backups and the WAL archive.
+# Keep the number of ZooKeeper hosts odd. Each host with the role `archive` stores all backups and WAL.
 # Add `cluster_address` if the hosts reach each other at another address than the one for SSH.{hosts}"#
     )
 }

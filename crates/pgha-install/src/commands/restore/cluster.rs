@@ -38,7 +38,6 @@ struct Restore<'a> {
     context: &'a Context,
     hosts: &'a Hosts<'a>,
     members: &'a [Member<'a>],
-    archive_host: &'a str,
     request: &'a Request,
     /// Where the copy may be restored; empty if the cluster has already accepted it.
     candidates: Vec<&'a Member<'a>>,
@@ -52,7 +51,7 @@ struct Restore<'a> {
 }
 
 pub(crate) async fn run(context: &Context, request: &Request, host: Option<&str>) -> Result<Outcome, CommandError> {
-    with_members(context, host, async |hosts, members, archive_host| {
+    with_members(context, host, async |hosts, members| {
         let what = "a restore of the cluster";
         require_finished(&hosts.blueprint.cluster, &hosts.remotes, what).await.map_err(|it| hosts.fail(it))?;
         require_primary_site(hosts, what).await?;
@@ -62,7 +61,6 @@ pub(crate) async fn run(context: &Context, request: &Request, host: Option<&str>
             context,
             hosts,
             members,
-            archive_host,
             request,
             candidates: Vec::new(),
             copy: None,
@@ -364,7 +362,7 @@ impl Workflow for Restore<'_> {
             (Task::TakeOver | Task::Follow, _) => Ok(()),
             (Task::Databases, _) => Box::pin(self.apply_databases()).await.map_err(|failure| hosts.fail(failure)),
             (Task::Backup, _) => {
-                let started = Box::pin(hosts.start_full_backup(self.archive_host)).await;
+                let started = Box::pin(hosts.start_full_backup()).await;
                 self.has_leftovers |= started.is_err();
                 hosts.report(started.err());
                 Ok(())

@@ -6,13 +6,12 @@ use crate::commands::support::inputs::find_host;
 use crate::engine::outcome::Outcome;
 use crate::engine::restore::{self, Member};
 use crate::engine::stages::{self, Hosts};
-use crate::inventory::model::Archive;
 
-/// `named` is the member that the command line names. `body` also gets the name of the archive host.
+/// `named` is the member that the command line names.
 pub(super) async fn with_members(
     context: &Context,
     named: Option<&str>,
-    body: impl AsyncFnOnce(&Hosts<'_>, &[Member<'_>], &str) -> Result<Outcome, Outcome>,
+    body: impl AsyncFnOnce(&Hosts<'_>, &[Member<'_>]) -> Result<Outcome, Outcome>,
 ) -> Result<Outcome, CommandError> {
     let blueprint = context.blueprint()?;
     if let Some(name) = named
@@ -20,15 +19,15 @@ pub(super) async fn with_members(
     {
         return Err(CommandError::Usage(format!("{name} is not a member: choose a host with the role postgres")));
     }
-    let Archive::Pgbackrest { host: archive_host, .. } = &blueprint.cluster.archive else {
+    if blueprint.cluster.backups().is_none() {
         return Err(CommandError::usage(
             "a directory archive has no backups that pgha can restore; docs/guides/manual-recovery.md describes the manual procedure",
         ));
-    };
+    }
     let run = context.with_hosts(&blueprint, async |hosts| {
         let _locks = stages::lock(hosts).await?;
         let members = Box::pin(restore::survey(hosts)).await?;
-        Box::pin(body(hosts, &members, archive_host)).await
+        Box::pin(body(hosts, &members)).await
     });
     Box::pin(run).await
 }

@@ -14,7 +14,7 @@ use crate::output::event::Failure;
 const STEP: &str = "remove the copy";
 
 pub(crate) async fn run(context: &Context, host: Option<&str>) -> Result<Outcome, CommandError> {
-    with_members(context, host, async |hosts, members, _archive_host| {
+    with_members(context, host, async |hosts, members| {
         let selected = members.iter().filter(|member| host.is_none_or(|name| member.remote.name() == name));
         let copies: Vec<_> = selected.filter_map(|member| Some((member, member.state.copies.requested()?))).collect();
         if hosts.options.read_only {

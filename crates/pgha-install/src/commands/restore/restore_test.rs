@@ -9,7 +9,7 @@ use crate::engine::site::require_primary_site;
 use crate::output::event::Event;
 
 pub(crate) async fn run(context: &Context, host: Option<&str>) -> Result<Outcome, CommandError> {
-    with_members(context, host, async |hosts, members, _archive_host| {
+    with_members(context, host, async |hosts, members| {
         require_primary_site(hosts, "a restore test").await?;
         let fail = |failure| hosts.fail(failure);
         let candidates = restore::candidates(members, Intent::Test, host).map_err(fail)?;

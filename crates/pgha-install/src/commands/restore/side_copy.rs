@@ -13,7 +13,7 @@ use crate::output::event::Failure;
 use crate::ssh::quote;
 
 pub(crate) async fn run(context: &Context, request: &Request, host: &str) -> Result<Outcome, CommandError> {
-    with_members(context, Some(host), async |hosts, members, _archive_host| {
+    with_members(context, Some(host), async |hosts, members| {
         let fail = |failure| hosts.fail(failure);
         let candidates = restore::candidates(members, Intent::SideCopy(request), Some(host)).map_err(fail)?;
         if hosts.options.read_only {

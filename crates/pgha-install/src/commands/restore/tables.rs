@@ -42,7 +42,7 @@ pub(crate) async fn run(
         Some(name) => name.to_owned(),
         None => only_database(context)?,
     };
-    with_members(context, host, async |hosts, members, _archive_host| {
+    with_members(context, host, async |hosts, members| {
         require_primary_site(hosts, "a restore of tables").await?;
         let fail = |failure| hosts.fail(failure);
         let candidates = restore::candidates(members, Intent::SideCopy(request), host).map_err(fail)?;

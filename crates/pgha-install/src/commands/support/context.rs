@@ -32,6 +32,8 @@ pub(crate) struct Options {
     pub(crate) applies_inventory: bool,
     pub(crate) rolls_back: bool,
     pub(crate) recreates: bool,
+    /// `remove` and `replace` without `--abandon-backups`: the run must not shorten the recovery window.
+    pub(crate) keeps_backups: bool,
     pub(crate) json: bool,
     pub(crate) accept_host_key: bool,
     pub(crate) sudo_password_file: Option<PathBuf>,

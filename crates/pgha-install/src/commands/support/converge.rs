@@ -40,6 +40,9 @@ async fn run_passes(
         let _locks = stages::lock(hosts).await?;
         let mut facts = stages::inspect(hosts).await?;
         stages::query_sources(hosts, &mut facts).await?;
+        if context.options.keeps_backups {
+            stages::require_other_copies(hosts, &facts).await?;
+        }
         let (mut confirmation, mut changes) = (Confirmation::new(confirm), 0);
         for pass in 1..=MAX_PASSES {
             stages::preflight(hosts, &facts)?;

@@ -53,7 +53,9 @@ impl Secrets {
         import_external(cluster, &mut values)?;
         let has_imported = values != stored;
         let declared = cluster.roles.iter().filter(|role| role.uses_password()).map(|role| role_key(&role.name));
-        let tentative: BTreeSet<String> = declared.filter(|key| !values.contains_key(key)).collect();
+        // Without a key in the inventory, only the hosts know whether the S3 repository is encrypted.
+        let passphrase = cluster.s3().filter(|s3| s3.encrypt.is_none()).map(|_| REPOSITORY.to_owned());
+        let tentative: BTreeSet<String> = declared.chain(passphrase).filter(|key| !values.contains_key(key)).collect();
         values.extend(tentative.iter().map(|key| (key.clone(), generate())));
         let mut missing = unknown::listed(&values);
         missing.retain(|key| !values.contains_key(key));
@@ -84,7 +86,9 @@ impl Secrets {
     pub(crate) fn unusable(&self, cluster: &Cluster) -> Vec<String> {
         let sentence =
             |key: &String| Some(format!("{key} in {} {}", self.path.display(), unusable(key, self.get(key))?));
-        keys(cluster).iter().filter_map(sentence).collect()
+        let mut used = keys(cluster);
+        used.extend(cluster.s3().filter(|s3| s3.encrypt.is_none()).map(|_| REPOSITORY.to_owned()));
+        used.iter().filter_map(sentence).collect()
     }
 
     /// Why entries of `[[roles]]` cannot get their passwords from this file, each with its remedy.
@@ -117,7 +121,20 @@ impl Secrets {
 
     /// Stores the password that was generated for an entry of `[[roles]]`, because the role is about to get it.
     pub(crate) fn confirm_password(&self, role: &str) -> Result<(), SecretsError> {
-        let key = role_key(role);
+        self.confirm(role_key(role))
+    }
+
+    /// The same for the passphrase, because a repository is about to be encrypted with it.
+    pub(crate) fn confirm_passphrase(&self) -> Result<(), SecretsError> {
+        self.confirm(REPOSITORY.to_owned())
+    }
+
+    /// Whether the file has a passphrase. If not, no repository has been encrypted with it.
+    pub(crate) fn knows_passphrase(&self) -> bool {
+        self.values.contains_key(REPOSITORY) && !self.tentative.keys().contains(REPOSITORY)
+    }
+
+    fn confirm(&self, key: String) -> Result<(), SecretsError> {
         if !self.tentative.keys().remove(&key) {
             return Ok(());
         }
@@ -126,7 +143,8 @@ impl Secrets {
         let mut missing = unknown::listed(&stored);
         missing.retain(|other| *other != key);
         unknown::set(&mut stored, &missing);
-        stored.insert(key.clone(), self.get(&key).to_owned());
+        let value = self.get(&key).to_owned();
+        stored.insert(key, value);
         file::write(&self.path, &stored)?;
         self.other_site.as_ref().map_or(Ok(()), |other| other.export(&stored))
     }

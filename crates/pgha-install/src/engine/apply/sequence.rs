@@ -154,6 +154,11 @@ async fn apply_phase<'a>(run: &Run<'a>, phase: Phase, hosts: &[Work<'a>]) -> Res
         let (remote, plan) = others.remove(0);
         run.judge(&[run.host(phase, remote, plan).await])?;
     }
+    // Newer versions of pgBackRest lock the members while they create a stanza.
+    let creates_stanza = |(_, plan): &mut Work<'a>| plan.in_phase(phase).any(|item| item.id == "command stanza");
+    for (remote, plan) in others.extract_if(.., creates_stanza).collect::<Vec<_>>() {
+        run.judge(&[run.host(phase, remote, plan).await])?;
+    }
     run.judge(&join_all(others.iter().map(|(remote, plan)| run.host(phase, remote, plan))).await)?;
     if phase == Phase::Ensemble {
         run.reporter.report(&Event::Waiting { what: "ZooKeeper quorum".to_owned() });

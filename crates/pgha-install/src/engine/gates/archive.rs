@@ -33,7 +33,7 @@ pub(crate) async fn check_repository(remote: &Remote<'_>, cluster: &Cluster) -> 
     // Since 2.53, errors go to standard output by default.
     let program = format!(
         "runuser -u postgres -- pgbackrest --config={} --stanza={} --log-level-stderr=warn",
-        pgbackrest::names::CONFIG,
+        pgbackrest::names::backup_config(remote.host),
         cluster.name
     );
     let output = remote.run(STEP, &format!("{program} check"), &[], PGBACKREST_TIMEOUT).await?;

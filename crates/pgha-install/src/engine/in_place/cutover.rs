@@ -12,7 +12,7 @@ use crate::engine::apply::sequence::apply_and_verify;
 use crate::engine::gates::{Schedule, Verdict, poll};
 use crate::engine::outcome::Outcome;
 use crate::engine::stages::{self, Confirmation};
-use crate::inventory::model::Archive;
+use crate::host::remote::archive_hosts;
 use crate::output::event::Failure;
 use crate::source::{Survey, control};
 
@@ -95,10 +95,8 @@ pub(super) async fn complete(members: &Members<'_>, confirm: &dyn Fn(&[String]) 
         Box::pin(poll(schedule, attempt)).await.map_err(fail)?.map_err(|unmet| hosts.fail(unmet.why))?;
     }
     let has_started = plan.hosts.iter().flat_map(|host| &host.items).any(|item| item.id == "command first-backup");
-    if let Archive::Pgbackrest { host, .. } = &cluster.archive
-        && !has_started
-    {
-        hosts.start_full_backup(host).await.map_err(fail)?;
+    if !has_started {
+        hosts.start_full_backup().await.map_err(fail)?;
     }
     members.head(&states).map_err(fail)?.0.act("record the cutover", "mark complete").await.map_err(fail)
 }
@@ -110,9 +108,7 @@ pub(super) async fn finish(members: &Members<'_>) -> Result<(), Failure> {
     let head = members.head(&members.states().await?).map(|(head, _)| head);
     let member = head.or_else(|failure| members.all.first().ok_or(failure))?;
     members.await_primary(member, Duration::from_secs(5)).await?;
-    if let Archive::Pgbackrest { host, .. } = &hosts.blueprint.cluster.archive
-        && let Some(remote) = hosts.remotes.iter().find(|remote| remote.name() == *host)
-    {
+    for remote in archive_hosts(&hosts.blueprint.cluster, &hosts.remotes).0 {
         let step = "wait for the backup";
         let command = "systemctl show -P SubState pgha-backup.service pgha-backup-full.service";
         let check = async || {

@@ -8,11 +8,9 @@ use pgha_core::wire::rest::{BackupAttempt, BackupId, BackupStatus};
 use super::command::output_as_postgres;
 use super::refusal::refusal;
 use crate::engine::stages::Hosts;
-use crate::host::remote::Remote;
-use crate::inventory::Role;
-use crate::inventory::model::Archive;
+use crate::host::remote::{Remote, archive_hosts};
 use crate::output::event::Failure;
-use crate::roles::pgbackrest::names::CONFIG;
+use crate::roles::pgbackrest::names::backup_config;
 
 const STEP: &str = "wait for the backup";
 const FULL: &str = "pgha-backup-full.service";
@@ -33,27 +31,31 @@ pub(crate) enum Repositories {
 
 /// Starts a full backup in the background, unless an earlier run has. [`complete`] reports an unreachable archive host.
 pub(crate) async fn start(hosts: &Hosts<'_>) -> Result<(), Failure> {
-    match archive_host(hosts) {
-        Ok(Some(remote)) => start_on(hosts, remote, Repositories::All).await,
-        Ok(None) => {
-            hosts.remark("take a new base backup now: earlier ones cannot replay the WAL that is archived from now on");
-            Ok(())
-        }
-        Err(_) => Ok(()),
+    let cluster = &hosts.blueprint.cluster;
+    if cluster.backups().is_none() {
+        hosts.remark("take a new base backup now: earlier ones cannot replay the WAL that is archived from now on");
     }
+    for remote in archive_hosts(cluster, &hosts.remotes).0 {
+        start_on(hosts, remote, Repositories::All).await?;
+    }
+    Ok(())
 }
 
 /// The same, and waits for its result. An interrupt leaves it running.
 pub(crate) async fn complete(hosts: &Hosts<'_>, wanted: Repositories) -> Result<(), Failure> {
-    let Some(remote) = archive_host(hosts)? else { return Ok(()) };
-    start_on(hosts, remote, wanted).await?;
-    follow(hosts, remote, wanted).await
+    for remote in needed_hosts(hosts, wanted).await? {
+        start_on(hosts, remote, wanted).await?;
+        follow(hosts, remote, wanted).await?;
+    }
+    Ok(())
 }
 
 /// Fails without a backup, but waits for one that is running.
 pub(crate) async fn require(hosts: &Hosts<'_>) -> Result<(), Failure> {
-    let Some(remote) = archive_host(hosts)? else { return Ok(()) };
-    follow(hosts, remote, Repositories::Any).await
+    for remote in needed_hosts(hosts, Repositories::Any).await? {
+        follow(hosts, remote, Repositories::Any).await?;
+    }
+    Ok(())
 }
 
 /// It expires nothing. A unit that has failed would wait minutes for its retry, and a restart skips that.
@@ -129,22 +131,30 @@ fn is_running(states: &str) -> bool {
     states.split_whitespace().any(|word| !matches!(word, "dead" | "failed") && !word.ends_with("auto-restart"))
 }
 
-fn archive_host<'a>(hosts: &'a Hosts<'a>) -> Result<Option<&'a Remote<'a>>, Failure> {
+/// All archive hosts, or one: if possible, one that has a backup.
+async fn needed_hosts<'a>(hosts: &'a Hosts<'a>, wanted: Repositories) -> Result<Vec<&'a Remote<'a>>, Failure> {
     let cluster = &hosts.blueprint.cluster;
-    let Archive::Pgbackrest { host, .. } = &cluster.archive else { return Ok(None) };
-    let is_member = cluster.with(Role::Postgres).any(|it| it.name.as_str() == host);
+    let (reachable, unreachable) = archive_hosts(cluster, &hosts.remotes);
+    if let (Repositories::Any, [first, others @ ..]) = (wanted, reachable.as_slice()) {
+        for remote in others {
+            if exists(hosts, remote, wanted).await? {
+                return Ok(vec![*remote]);
+            }
+        }
+        return Ok(vec![*first]);
+    }
+    let Some(host) = unreachable.first() else { return Ok(reachable) };
+    let is_member = cluster.members().any(|it| it.name.as_str() == *host);
     let first = if is_member { "finish the upgrade with --finish --force, and " } else { "" };
     let hint = format!(
         "run the same command again when it is back; if it is permanently lost, {first}use `pgha-install replace`"
     );
-    let remote = hosts.remotes.iter().find(|remote| remote.name() == *host);
-    remote
-        .map(Some)
-        .ok_or_else(|| refusal(format!("no backup is possible: the archive host {host} is unreachable"), hint))
+    Err(refusal(format!("no backup is possible: the archive host {host} is unreachable"), hint))
 }
 
 async fn exists(hosts: &Hosts<'_>, remote: &Remote<'_>, wanted: Repositories) -> Result<bool, Failure> {
-    let command = format!("pgbackrest --config={CONFIG} --stanza={} --output=json info", hosts.blueprint.cluster.name);
+    let (config, stanza) = (backup_config(remote.host), &hosts.blueprint.cluster.name);
+    let command = format!("pgbackrest --config={config} --stanza={stanza} --output=json info");
     let info = output_as_postgres(remote, STEP, &command).await?;
     let stanza = Stanza::parse(info.as_bytes()).map_err(|error| remote.failure(STEP, error.to_string()))?;
     let all = stanza.repositories();

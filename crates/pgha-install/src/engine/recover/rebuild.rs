@@ -14,7 +14,6 @@ use crate::engine::outcome::Outcome;
 use crate::engine::plan::{DatabasePlan, Plan};
 use crate::engine::stages::{self, Hosts};
 use crate::host::facts::Facts;
-use crate::inventory::model::Archive;
 use crate::output::event::Failure;
 use crate::roles::cluster_settings::strict;
 use crate::roles::postgres::names::AGENT_BINARY;
@@ -82,10 +81,8 @@ pub(crate) async fn rebuild(hosts: &Hosts<'_>, candidate: Option<&str>) -> Resul
 
     let primary = run.await_members().await?;
     Box::pin(complete(&run, primary)).await?;
-    if let Archive::Pgbackrest { host, .. } = &hosts.blueprint.cluster.archive
-        && takes_backup
-    {
-        hosts.start_full_backup(host).await.map_err(fail)?;
+    if takes_backup {
+        hosts.start_full_backup().await.map_err(fail)?;
     }
     let command = format!("rm -f {UNDERWAY}");
     hosts.require_all(join_all(hosts.remotes.iter().map(|it| it.run_checked("end the recovery", &command))).await)?;

@@ -137,7 +137,7 @@ async fn consequences(
         );
     }
     match &hosts.blueprint.cluster.archive {
-        Archive::Pgbackrest { backups, .. } if backups.s3.is_none() => {}
+        Archive::Pgbackrest { backups } if backups.s3().is_none() => {}
         Archive::Pgbackrest { .. } => dangers.push("the lost hosts have the S3 key: replace and revoke it".to_owned()),
         Archive::Directory { path } => dangers.push(format!("revoke the lost hosts' access to {}", path.display())),
     }

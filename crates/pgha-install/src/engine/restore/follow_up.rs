@@ -8,7 +8,7 @@ use crate::credentials::secrets::ROLES;
 use crate::engine::pooler_lookup::restore_pooler_lookup;
 use crate::engine::sql_objects::SqlObjects;
 use crate::engine::stages::Hosts;
-use crate::host::remote::Remote;
+use crate::host::remote::{Remote, archive_hosts};
 use crate::host::sql::Psql;
 use crate::output::event::Failure;
 use crate::roles::Blueprint;
@@ -42,15 +42,21 @@ pub(crate) async fn reapply_databases(primary: &Remote<'_>, blueprint: &Blueprin
 }
 
 impl Hosts<'_> {
-    /// The backup continues in the background on `archive_host`.
-    pub(crate) async fn start_full_backup(&self, archive_host: &str) -> Result<(), Failure> {
-        let step = "start a full backup";
-        let Some(remote) = self.remotes.iter().find(|remote| remote.name() == archive_host) else {
-            let (host, cause) = (Some(archive_host.to_owned()), "the host is unreachable".to_owned());
-            let hint = Some("run `pghactl backup --full` when it is back".to_owned());
-            return Err(Failure { host, step: step.to_owned(), cause, hint });
-        };
+    /// The backups continue in the background on the archive hosts. Fails if none of them is reachable.
+    pub(crate) async fn start_full_backup(&self) -> Result<(), Failure> {
+        let (step, hint) = ("start a full backup", "run `pghactl backup --full` when it is back");
+        let (reachable, unreachable) = archive_hosts(&self.blueprint.cluster, &self.remotes);
+        for host in unreachable {
+            if reachable.is_empty() {
+                let (host, cause) = (Some(host.to_owned()), "the host is unreachable".to_owned());
+                return Err(Failure { host, step: step.to_owned(), cause, hint: Some(hint.to_owned()) });
+            }
+            self.remark(format!("the archive host {host} is unreachable: {hint}"));
+        }
         let command = format!("systemctl start --no-block {FULL_BACKUP_UNIT}");
-        self.timed_step(remote, step, remote.run_checked(step, &command)).await
+        for remote in reachable {
+            self.timed_step(remote, step, remote.run_checked(step, &command)).await?;
+        }
+        Ok(())
     }
 }

@@ -9,6 +9,7 @@
 //! A stage reports its own failures. Its `Err` is the outcome with which the run ends.
 
 mod apply;
+mod backups;
 mod catalog;
 mod confirm;
 mod connect;
@@ -22,6 +23,7 @@ mod preflight;
 mod sources;
 
 pub(crate) use apply::begin_apply;
+pub(crate) use backups::require_other_copies;
 pub(crate) use catalog::{add_catalog, read_catalog};
 pub(crate) use confirm::Confirmation;
 pub(crate) use connect::{connect, disconnect, lock};

@@ -28,7 +28,7 @@ pub(super) fn require_installed_version(hosts: &Hosts<'_>, facts: &BTreeMap<Stri
     hosts.require_none(failures(crate::preflight::check_version(hosts.blueprint, facts)))
 }
 
-fn failures(refusals: Vec<Refusal>) -> Vec<Failure> {
+pub(super) fn failures(refusals: Vec<Refusal>) -> Vec<Failure> {
     let failures = refusals.into_iter().map(|refusal| Failure {
         host: refusal.host,
         step: "check".to_owned(),

@@ -2,7 +2,7 @@
 
 use crate::engine::apply::Run;
 use crate::engine::gates::{check_archiver, check_repository, check_shared};
-use crate::host::remote::Remote;
+use crate::host::remote::{Remote, archive_hosts};
 use crate::inventory::model::Archive;
 use crate::output::event::Failure;
 
@@ -10,14 +10,18 @@ use crate::output::event::Failure;
 pub(super) async fn verify_archive(run: &Run<'_>, primary: &Remote<'_>) -> Result<bool, Failure> {
     let cluster = &run.blueprint.cluster;
     let mut switch_wal = run.plan.changes() > 0;
-    if let Archive::Pgbackrest { host, .. } = &cluster.archive {
-        let Some(repository) = run.remotes.iter().find(|remote| remote.host.name.as_str() == host) else {
-            run.remark(format!("{host} is unreachable: WAL is not archived until it is back"));
-            return Ok(false);
-        };
-        // `pgbackrest check` fails if any member's host is down.
-        let members = cluster.members();
-        if members.count() == run.members().count() && std::mem::take(&mut switch_wal) {
+    let (repositories, unreachable) = archive_hosts(cluster, run.remotes);
+    for host in &unreachable {
+        let what = if repositories.is_empty() { "WAL may not be archived" } else { "its repository gets no WAL" };
+        run.remark(format!("{host} is unreachable: {what} until it is back"));
+    }
+    if repositories.is_empty() && !unreachable.is_empty() {
+        return Ok(false);
+    }
+    // `pgbackrest check` fails if any member's host is down.
+    if !repositories.is_empty() && cluster.members().count() == run.members().count() && std::mem::take(&mut switch_wal)
+    {
+        for repository in repositories {
             check_repository(repository, cluster).await?;
         }
     }

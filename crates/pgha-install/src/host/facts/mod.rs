@@ -10,7 +10,8 @@ mod sources;
 
 pub use gather::{FactsError, gather};
 pub use model::{
-    ClockAhead, DataDir, DiskFact, Facts, FileFact, ListenerFact, PgbackrestVersions, PgbouncerBuild, UnitFact,
+    ClockAhead, DataDir, DiskFact, Facts, FileFact, ListenerFact, PgbackrestVersions, PgbouncerBuild, StoredBackups,
+    UnitFact,
 };
 pub use network::{Device, VirtualIpFacts};
 pub use probes::Probes;

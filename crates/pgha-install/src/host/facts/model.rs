@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use jiff::Timestamp;
 use pgha_core::wire::rest::{FindingView, SiteStatus};
 use pgha_core::wire::{ClusterConfig, MemberRole, UpgradeRecord};
 
@@ -50,6 +51,8 @@ pub struct Facts {
     pub pgbackrest: PgbackrestVersions,
     /// What the version of PgBouncer's package does not tell.
     pub pgbouncer: PgbouncerBuild,
+    /// The cluster's backups on its disk, whether or not it still has the role for them.
+    pub backups: StoredBackups,
     /// Parameters that the installed PostgreSQL does not know.
     pub unknown_parameters: BTreeSet<String>,
     /// Locales that exist.
@@ -195,6 +198,25 @@ impl PgbackrestVersions {
     /// Whether the server rejects clients of the installed version.
     pub fn is_server_outdated(&self) -> bool {
         self.installed.is_some() && self.running.is_some() && self.installed != self.running
+    }
+}
+
+/// What the files of a repository show without its passphrase.
+#[derive(Debug, Clone, Default)]
+pub struct StoredBackups {
+    /// When each backup ended.
+    pub ended: Vec<Timestamp>,
+    /// When the last WAL arrived.
+    pub archived: Option<Timestamp>,
+    /// The size of backups and WAL in KiB, unless it takes too long to measure.
+    pub size: Option<u64>,
+}
+
+impl StoredBackups {
+    /// The earliest and the latest time that they can restore.
+    pub fn span(&self) -> Option<(Timestamp, Timestamp)> {
+        let ended = self.ended.iter().copied();
+        ended.clone().min().zip(ended.max().max(self.archived))
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ipnet::IpNet;
+use jiff::Timestamp;
 
 use super::model::{ClockAhead, DataDir, DiskFact, Facts, FileFact, ListenerFact, PgbackrestVersions, UnitFact};
 use super::network::Device;
@@ -55,6 +56,9 @@ impl Facts {
                 ["data", path, owner] => {
                     facts.data_dir = Some(DataDir { path: (*path).to_owned(), mount_owner: (*owner).to_owned() });
                 }
+                ["backup", ended] => facts.backups.ended.extend(ended.parse::<Timestamp>().ok()),
+                ["archived", at] => facts.backups.archived = facts.backups.archived.max(at.parse().ok()),
+                ["repository", kib] => facts.backups.size = kib.parse().ok(),
                 ["glibc", version] => (*version).clone_into(&mut facts.glibc),
                 ["pgbackrest", installed, running] => {
                     let version = |text: &str| text.strip_prefix("pgBackRest ").map(str::to_owned);

@@ -27,6 +27,8 @@ pub struct Probes {
     pub parameters: BTreeSet<String>,
     /// Directories besides /var whose free space matters.
     pub disks: BTreeSet<String>,
+    /// The directories of the stanza's WAL and backups.
+    pub stanza: BTreeSet<String>,
     /// Certificates whose expiry `status` shows.
     pub certificates: BTreeSet<String>,
     /// Likewise, but if one of these has expired, the other hosts reject this one.
@@ -72,6 +74,7 @@ impl Probes {
         list("parameters", &self.parameters);
         list("conffiles", &self.conffiles);
         list("disks", &self.disks);
+        list("stanza", &self.stanza);
         list("certificates", &self.certificates);
         list("peer_certificates", &self.peer_certificates);
         list("peer_names", &self.peer_names);

@@ -1,6 +1,6 @@
 # Prints what is true of this host, one fact per line, fields parted by tabs. Changes nothing. The installer puts
 # `files`, `shown`, `units`, `packages`, `users`, `parameters`, `port`, `bin`, `data`, `lookup`, `conffiles`, `disks`, `certificates` and
-# `peer_certificates` in front, and `virtual_ip`, `ipv6_peer`, `peer_names` and `client_ports`.
+# `peer_certificates` in front, and `stanza`, `virtual_ip`, `ipv6_peer`, `peer_names` and `client_ports`.
 # shellcheck shell=sh disable=SC1091,SC2086,SC2154 # those variables are lists of words
 export LC_ALL=C TZ=UTC PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 tab=$(printf '\t')
@@ -24,6 +24,11 @@ done
 for place in /var $disks; do
     [ -d "$place" ] && df -kP "$place" | { read -r _; read -r _ _ _ free _ target; say disk "$place" "$free" "$target"; }
 done
+if [ -n "$stanza" ]; then
+    find -H $stanza -maxdepth 2 -name backup.manifest -printf 'backup\t%TFT%.8TTZ\n' \
+        -o -type d -name '????????????????' ! -name '*-*' -printf 'archived\t%TFT%.8TTZ\n' 2>/dev/null
+    timeout 5 du -Hskc $stanza 2>/dev/null | sed -n 's/\(.*\)\ttotal$/repository\t\1/p'
+fi
 if [ -n "$data" ]; then
     real=$(readlink -f -- "$data") owner=
     [ -n "$real" ] || real=$data

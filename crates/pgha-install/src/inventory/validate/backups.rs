@@ -6,13 +6,13 @@ use std::path::Path;
 
 use super::values::is_plain_path;
 use crate::inventory::backup_schema::{RestoreTestSection, S3KeyType, S3Section, UriStyle};
-use crate::inventory::backups::{Backups, CaFile, Repository, RestoreTest, Retention, S3, S3Credentials};
+use crate::inventory::backups::{Backups, CaFile, Repository, RestoreTest, Retention, S3, S3Credentials, Storage};
 use crate::inventory::problem::Problems;
 use crate::inventory::schedule::{TimeOfDay, Weekday};
 use crate::inventory::schema::ArchiveSection;
 use crate::inventory::spanned::Spanned;
 
-const DEFAULT_REPOSITORY: Repository = Repository { retention: Retention::Days(7), keep_diff: None, encrypt: false };
+const DEFAULT_RETENTION: Retention = Retention::Days(7);
 const DEFAULT_PROCESSES: u8 = 4;
 const MAX_PROCESSES: u8 = 32;
 /// The limit of pgBackRest's retention options.
@@ -25,7 +25,14 @@ struct Checks<'a> {
     problems: &'a mut Problems,
 }
 
-pub(super) fn backups(section: Option<&Spanned<ArchiveSection>>, problems: &mut Problems) -> Backups {
+/// `hosts` have the role `archive`. The first one also takes the backups in the object store.
+pub(super) fn backups(section: Option<&Spanned<ArchiveSection>>, hosts: &[&str], problems: &mut Problems) -> Backups {
+    let on_disk = |host: &&str| Repository {
+        host: (*host).to_owned(),
+        storage: Storage::Disk { encrypt: false },
+        retention: DEFAULT_RETENTION,
+        keep_diff: None,
+    };
     let mut checks = Checks { span: section.map_or(0..0, Spanned::span), problems };
     let Some(ArchiveSection::Pgbackrest {
         keep_full,
@@ -36,22 +43,22 @@ pub(super) fn backups(section: Option<&Spanned<ArchiveSection>>, problems: &mut 
         full_on,
         processes,
         local,
+        second_repository: _,
         s3,
         restore_test,
     }) = section.map(Spanned::get_ref)
     else {
         return Backups {
-            local: Some(DEFAULT_REPOSITORY),
-            s3: None,
+            repositories: hosts.iter().map(on_disk).collect(),
+            added_host: None,
             schedule: None,
             full_on: [Weekday::Sun].into(),
             processes: DEFAULT_PROCESSES,
             restore_test: checks.restore_test(&RestoreTestSection::default()),
         };
     };
-    let retention = checks.retention("archive", *keep_full, *keep_days).unwrap_or(DEFAULT_REPOSITORY.retention);
-    let repository =
-        Repository { retention, keep_diff: checks.count("archive.keep_diff", *keep_diff), encrypt: *encrypt };
+    let retention = checks.retention("archive", *keep_full, *keep_days).unwrap_or(DEFAULT_RETENTION);
+    let keep_diff = checks.count("archive.keep_diff", *keep_diff);
     let local = local.unwrap_or(true);
     checks.require(local || s3.is_some(), "archive.local = false leaves no repository", "add [archive.s3]");
     checks.require(
@@ -65,9 +72,21 @@ pub(super) fn backups(section: Option<&Spanned<ArchiveSection>>, problems: &mut 
         format!("archive.processes cannot be {processes}"),
         format!("expected 1 to {MAX_PROCESSES}"),
     );
+    let disk = |host: &&str| Repository {
+        storage: Storage::Disk { encrypt: *encrypt == Some(true) },
+        retention,
+        keep_diff,
+        ..on_disk(host)
+    };
+    let bucket = s3.as_deref().zip(hosts.first()).map(|(s3, host)| Repository {
+        host: (*host).to_owned(),
+        retention: checks.retention("archive.s3", s3.keep_full, s3.keep_days).unwrap_or(retention),
+        storage: Storage::S3(Box::new(checks.s3(s3, *encrypt))),
+        keep_diff,
+    });
     Backups {
-        local: local.then_some(repository),
-        s3: s3.as_deref().map(|s3| checks.s3(s3, repository)),
+        repositories: hosts.iter().filter(|_| local).map(disk).chain(bucket).collect(),
+        added_host: None,
         schedule: schedule.clone(),
         full_on: checks.days("archive.full_on", full_on.as_ref()),
         processes,
@@ -79,7 +98,7 @@ pub(super) fn backups(section: Option<&Spanned<ArchiveSection>>, problems: &mut 
 pub(super) fn source_repository(section: &S3Section, span: Range<usize>, problems: &mut Problems) -> S3 {
     let mut found = Problems::default();
     let mut checks = Checks { span: span.clone(), problems: &mut found };
-    let s3 = checks.s3(section, DEFAULT_REPOSITORY);
+    let s3 = checks.s3(section, None);
     checks.require(
         section.key_type == S3KeyType::Shared,
         "clone.s3.key_type must be \"shared\"",
@@ -128,8 +147,7 @@ impl Checks<'_> {
         value.to_owned()
     }
 
-    fn s3(&mut self, section: &S3Section, inherited: Repository) -> S3 {
-        let retention = self.retention("archive.s3", section.keep_full, section.keep_days);
+    fn s3(&mut self, section: &S3Section, encrypt: Option<bool>) -> S3 {
         self.require(section.port != Some(0), "archive.s3.port cannot be 0", "expected 1 to 65535, as in 443");
         self.require(
             !section.bucket.contains('.') || section.uri_style == UriStyle::Path,
@@ -145,11 +163,7 @@ impl Checks<'_> {
             "expected directories of letters, digits, `.`, `_` and `-`, as in \"/pgha\"",
         );
         S3 {
-            repository: Repository {
-                retention: retention.unwrap_or(inherited.retention),
-                encrypt: section.encrypt.unwrap_or(inherited.encrypt),
-                ..inherited
-            },
+            encrypt: section.encrypt.or(encrypt),
             endpoint: self.name(
                 "endpoint",
                 &section.endpoint,

@@ -25,8 +25,8 @@ pub(super) fn source(
         None => Some(Target::Latest),
     };
     let mut refuse = |title: &str, help: &str| problems.at(section.cluster.span(), title, "this clone", help);
-    if let Archive::Pgbackrest { backups, .. } = archive? {
-        if backups.s3.as_ref().is_some_and(|own| own.location() == s3.location()) {
+    if let Archive::Pgbackrest { backups } = archive? {
+        if backups.s3().is_some_and(|own| own.location() == s3.location()) {
             refuse("the clone would write to its source's repository", "remove [archive.s3], or give it another path");
         }
     } else {

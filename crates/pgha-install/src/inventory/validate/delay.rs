@@ -7,7 +7,6 @@ use pgha_core::wire::MemberTags;
 use serde::Deserialize;
 use toml::Value;
 
-use crate::inventory::backups::Retention;
 use crate::inventory::model::{Archive, Host};
 use crate::inventory::problem::Problems;
 use crate::inventory::role::Role;
@@ -53,15 +52,8 @@ pub(super) fn apply(inventory: &Inventory, text: &str, hosts: &mut [Host], probl
 
 /// After a restart or a failover, a delayed standby reads WAL from the archive that is as old as its delay.
 pub(super) fn remarks(hosts: &[Host], archive: Option<&Archive>) -> Vec<String> {
-    let Some(Archive::Pgbackrest { backups, .. }) = archive else { return Vec::new() };
-    let per_week = u32::try_from(backups.full_on.len()).unwrap_or(1).max(1);
-    let days_of = |retention| match retention {
-        Retention::Days(days) => days,
-        // Right after an expire, the WAL begins with the oldest of these backups.
-        Retention::Count(count) => count.saturating_sub(1) / per_week * 7 + count.saturating_sub(1) % per_week,
-    };
-    let repositories = backups.local.into_iter().chain(backups.s3.as_ref().map(|s3| s3.repository));
-    let days = repositories.map(|it| days_of(it.retention)).max().unwrap_or(0);
+    let Some(Archive::Pgbackrest { backups }) = archive else { return Vec::new() };
+    let days = backups.retained_days();
     let remark = |host: &Host| {
         let delay = host.parameters.get("recovery_min_apply_delay")?;
         let millis = i64::from(parse_int(delay, Some(Unit::MILLISECOND)).ok()?);

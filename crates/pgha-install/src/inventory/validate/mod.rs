@@ -54,7 +54,8 @@ pub(super) fn validate(inventory: &Inventory, text: &str, ssh_config: Lookup<'_>
     topology::ensemble(inventory, &mut problems);
     topology::members(inventory, &mut problems);
     let virtual_ip = virtual_ip::virtual_ip(&inventory.haproxy, &hosts, &mut remarks, &mut problems);
-    let archive = archive::archive(inventory, &mut problems);
+    let mut archive = archive::archive(inventory, &mut problems);
+    remarks.extend(archive::add_second_repository(inventory, archive.as_mut(), &mut hosts, haproxy.is_local));
     remarks.extend(zones::remarks(&hosts, archive.as_ref()));
     remarks.extend(delay::remarks(&hosts, archive.as_ref()));
     let clone_source = clone::source(inventory, archive.as_ref(), &hosts, &mut problems);

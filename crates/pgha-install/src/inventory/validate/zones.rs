@@ -34,7 +34,7 @@ pub(super) fn zone(inventory: &Inventory, section: &HostSection, problems: &mut 
 
 /// Warnings about each zone that the cluster cannot do without.
 pub(super) fn remarks(hosts: &[Host], archive: Option<&Archive>) -> Vec<String> {
-    let has_one_repository = matches!(archive, Some(Archive::Pgbackrest { backups, .. }) if backups.s3.is_none());
+    let are_on_hosts = matches!(archive, Some(Archive::Pgbackrest { backups }) if backups.s3().is_none());
     let zones: BTreeSet<&ZoneName> = hosts.iter().filter_map(|host| host.zone.as_ref()).collect();
     let mut remarks = Vec::new();
     for zone in zones {
@@ -56,8 +56,8 @@ pub(super) fn remarks(hosts: &[Host], archive: Option<&Archive>) -> Vec<String> 
         if has_all(|host| host.has(Role::Haproxy)) {
             warn("all balancers: assign the role `haproxy` to a host in another zone");
         }
-        if has_one_repository && has_all(|host| host.has(Role::Archive)) {
-            warn("the only backup repository: add one with [archive.s3]");
+        if are_on_hosts && has_all(|host| host.has(Role::Archive)) {
+            warn("all backups: assign the role `archive` to a host in another zone, or add [archive.s3]");
         }
     }
     remarks
@@ -100,12 +100,12 @@ mod tests {
         assert_eq!(losses([""; 5], ""), [""; 0]);
         assert_eq!(losses([a, b, a, b, c], S3), [""; 0]);
         assert_eq!(
-            losses([a, a, b, b, c], ""),
+            losses([a, a, b, b, c], "[archive]\nkind = 'pgbackrest'\nsecond_repository = false"),
             [
                 "`a` would take ZooKeeper's majority (2 of 3 servers)",
                 "`a` would take all failover candidates",
                 "`b` would take all balancers",
-                "`c` would take the only backup repository",
+                "`c` would take all backups",
             ]
         );
         let barred = "zone = 'b'\ntags = { nofailover = true }";

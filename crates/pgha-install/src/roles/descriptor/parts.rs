@@ -94,6 +94,11 @@ pub trait Removal {
         Vec::new()
     }
 
+    /// What those directories hold, if the operator should know that before they are deleted.
+    fn describe_data(&self, _facts: &Facts) -> Option<String> {
+        None
+    }
+
     /// The directories that removal always deletes, with their contents.
     fn runtime_directories(&self) -> &'static [&'static str] {
         &[]
@@ -104,8 +109,8 @@ pub trait Removal {
         false
     }
 
-    /// What the operator should know when host `new` replaces `old`.
-    fn replacement_notice(&self, _old: &Host, _new: &str) -> Option<String> {
+    /// What the operator should know when another host replaces `old`.
+    fn replacement_notice(&self, _old: &Host) -> Option<String> {
         None
     }
 }

@@ -1,11 +1,12 @@
-//! The backups of the archive host: scheduled and requested ones, the first one, and the checks of the archive.
+//! The backups of an archive host: scheduled and requested ones, the first one, and the checks of the archive.
 //!
 //! The units run `pgha-agent backup`, which reads the inventory's settings from `backup.env`.
 
 use serde_json::json;
 
 use super::config::members_in_order;
-use super::names::{BACKUP_TIMER, REPOSITORY, STANZA_COMMAND};
+use super::names::{BACKUP_TIMER, REPOSITORY, STANZA_COMMAND, backup_config};
+use super::numbers::numbered;
 use super::repository::newest_backup;
 use super::session;
 use crate::inventory::backups::Backups;
@@ -52,13 +53,16 @@ pub(super) fn add(context: &HostContext<'_>, backups: &Backups, steps: &mut Step
 }
 
 fn environment(context: &HostContext<'_>, backups: &Backups) -> Result<String, RenderError> {
-    let local = backups.local.map(|_| format!("1={REPOSITORY}"));
-    let repositories: Vec<String> = local.into_iter().chain(backups.s3.as_ref().map(|_| "2=s3".to_owned())).collect();
+    let own =
+        numbered(context.cluster, context.all).into_iter().filter(|(_, it)| it.host == context.host.name.as_str());
+    let repositories: Vec<String> =
+        own.map(|(number, it)| format!("{number}={}", it.s3().map_or(REPOSITORY, |_| "s3"))).collect();
     let full_on: Vec<String> = backups.full_on.iter().map(|day| (*day as u8).to_string()).collect();
     let members = members_in_order(context);
     let agents: Vec<String> =
         members.iter().map(|host| format!("{}={}", host.name, host.endpoint(REST_PORT))).collect();
     ENVIRONMENT.render(&json!({
+        "config": backup_config(context.host),
         "stanza": context.cluster.name.as_str(),
         "repositories": repositories.join(" "),
         "full_on": full_on.join(" "),
@@ -80,7 +84,7 @@ fn first_backup(context: &HostContext<'_>, backups: &Backups, steps: &mut StepBu
     let (stanza, is_standby) = (context.cluster.name.as_str(), site::is_standby(context.cluster, context.all));
     // The archive check takes a full backup after a promotion.
     let is_promoted = site::is_promoted(context.cluster, context.all);
-    let newest = backups.local.map(|_| newest_backup(stanza));
+    let newest = backups.has_disk_on(context.host.name.as_str()).then(|| newest_backup(stanza));
     let looked_at = newest.clone();
     steps.add(
         Phase::Cluster,

@@ -76,6 +76,11 @@ fn describe(source: &CloneSource) -> String {
     format!("{} in {}", source.cluster, source.s3.location())
 }
 
+/// Without `encrypt`, a passphrase in the secrets file says so.
+fn is_encrypted(s3: &S3, secrets: &Secrets) -> bool {
+    s3.encrypt.unwrap_or(!secrets.get(PASSPHRASE).is_empty())
+}
+
 fn render(s3: &S3, secrets: &Secrets) -> Result<String, RenderError> {
     CLONE_CONF.render(&serde_json::json!({
         "endpoint": s3.endpoint,
@@ -87,7 +92,7 @@ fn render(s3: &S3, secrets: &Secrets) -> Result<String, RenderError> {
         "ca_file": s3.ca.as_ref().map(|_| SOURCE_CA_FILE),
         "access_key": secrets.get(ACCESS_KEY),
         "secret_key": secrets.get(SECRET_KEY),
-        "passphrase": s3.repository.encrypt.then(|| secrets.get(PASSPHRASE)),
+        "passphrase": is_encrypted(s3, secrets).then(|| secrets.get(PASSPHRASE)),
     }))
 }
 
@@ -129,7 +134,9 @@ pub(super) fn check(
         findings.remarks.extend(lines.map(|line| format!("clone: {line}")));
         return;
     };
-    for key in [ACCESS_KEY, SECRET_KEY].into_iter().chain(source.s3.repository.encrypt.then_some(PASSPHRASE)) {
+    for key in
+        [ACCESS_KEY, SECRET_KEY].into_iter().chain(is_encrypted(&source.s3, &blueprint.secrets).then_some(PASSPHRASE))
+    {
         let value = blueprint.secrets.get(key);
         if value.trim().is_empty() || value.contains(char::is_control) {
             findings.refuse(

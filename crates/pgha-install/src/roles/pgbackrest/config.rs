@@ -1,17 +1,23 @@
-//! Renders `pgbackrest.conf`, for the archive host and for members.
+//! Renders pgBackRest's configuration. A member's has all repositories and its own PostgreSQL; that for backups has all members and
+//! the host's own repositories.
 //!
-//! The repository on the archive host is always `repo1`, and S3 is always `repo2`. Members reach the first through that
-//! host's TLS server, and S3 directly, so that it gets their WAL while the archive host is down.
+//! Members reach another host's repository through its TLS server, and S3 directly.
+
+use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use super::names::{CONFIG, S3_CA_FILE};
+use super::names::{BACKUP_CONFIG, CONFIG, S3_CA_FILE};
+use super::numbers::{self, numbered};
+use super::repository::setting;
+use super::s3::encrypts_bucket;
 use crate::credentials::secrets::{REPOSITORY, S3_ACCESS_KEY, S3_SECRET_KEY, Secrets};
 use crate::host::facts::Facts;
-use crate::inventory::backups::{Backups, Repository, Retention, S3, S3Credentials};
+use crate::inventory::backups::{Backups, MAX_HOSTS, Repository, Retention, S3, S3Credentials, Storage};
 use crate::inventory::model::{Cluster, Host, PGBACKREST_PORT};
 use crate::inventory::network::Family;
 use crate::inventory::{Role, UriStyle};
+use crate::resource::File;
 use crate::roles::blueprint::HostContext;
 use crate::roles::template::{RenderError, Template};
 
@@ -20,28 +26,39 @@ static PGBACKREST_CONF: Template =
 static REQUESTS_CONF: Template =
     Template::new("backup-requests.conf", include_str!("../../../templates/backup-requests.conf.tera"));
 
+/// The directory of requests on an archive host has a number this much higher than the host's first repository.
+const REQUESTS_OFFSET: u32 = 100;
+
+/// What a configuration is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Member,
+    Backups,
+}
+
 #[derive(Serialize)]
 struct Values<'a> {
-    /// Whether `repo1` is on this host.
-    has_directory: bool,
-    /// Where it is otherwise.
-    archive_address: Option<&'a str>,
-    s3: Option<S3Values<'a>>,
-    stored: Vec<Stored<'a>>,
+    repositories: Vec<RepositoryValues<'a>>,
+    has_s3: bool,
+    /// Whether there are several repositories, so that one must not hold up the others.
+    has_several: bool,
+    has_several_hosts: bool,
     own_data_dir: Option<String>,
     processes: u8,
     tls_address: &'a str,
     tls_port: u16,
-    clients: Vec<&'a str>,
+    clients: BTreeSet<&'a str>,
     stanza: &'a str,
     members: Vec<Member<'a>>,
     port: u16,
 }
 
-/// Retention and encryption of a repository that the host accesses directly. For `repo1`, members obtain them from its host.
 #[derive(Serialize)]
-struct Stored<'a> {
-    number: u8,
+struct RepositoryValues<'a> {
+    number: u32,
+    /// Of its host, if that is another one.
+    address: Option<&'a str>,
+    s3: Option<S3Values<'a>>,
     keep: u32,
     by_days: bool,
     keep_diff: Option<u32>,
@@ -71,18 +88,25 @@ struct Member<'a> {
     data_dir: String,
 }
 
-pub(super) fn render(
-    context: &HostContext<'_>,
-    repository_host: &str,
-    backups: &Backups,
-) -> Result<String, RenderError> {
-    PGBACKREST_CONF.render(&values(context, repository_host, backups))
+pub(super) fn render(context: &HostContext<'_>, backups: &Backups, purpose: Purpose) -> Result<String, RenderError> {
+    PGBACKREST_CONF.render(&values(context, backups, purpose))
 }
 
-/// The configuration with which a member's agent passes requests for backups to the archive host.
-pub(super) fn render_requests(context: &HostContext<'_>, repository_host: &str) -> Result<String, RenderError> {
-    let archive_address = address(context.cluster, repository_host);
-    REQUESTS_CONF.render(&serde_json::json!({ "archive_address": archive_address, "tls_port": PGBACKREST_PORT }))
+/// The file for a configuration. Plans hide the secrets of all repositories, also of those that only the previous file has.
+pub(super) fn file(path: &str, config: &str) -> File {
+    let passphrases = (1..=MAX_HOSTS + 1).map(|number| format!("repo{number}-cipher-pass="));
+    let secrets = passphrases.chain(["key", "key-secret"].map(|name| format!("repo{}-s3-{name}=", numbers::S3)));
+    secrets.fold(File::public(path, config), File::redacts).owned(0o640, "root", "postgres")
+}
+
+/// The configuration with which a member's agent passes requests for backups to the archive hosts.
+pub(super) fn render_requests(context: &HostContext<'_>) -> Result<String, RenderError> {
+    let mut seen = BTreeSet::new();
+    let mut repositories = numbered(context.cluster, context.all);
+    repositories.retain(|_, repository| seen.insert(repository.host.clone()));
+    let directory = |(number, repository): (u32, &Repository)| serde_json::json!({ "number": REQUESTS_OFFSET + number, "address": address(context.cluster, &repository.host) });
+    let directories: Vec<_> = repositories.into_iter().map(directory).collect();
+    REQUESTS_CONF.render(&serde_json::json!({ "directories": directories, "tls_port": PGBACKREST_PORT }))
 }
 
 /// The resolved path of a member's data directory. pgBackRest fails if PostgreSQL reports a different one.
@@ -95,17 +119,18 @@ fn data_dir(context: &HostContext<'_>, host: &Host) -> String {
 
 /// The data directory of `host` in the installed configuration that `facts` contains.
 fn configured_data_dir(facts: &Facts, host: &Host) -> Option<String> {
-    let text = facts.files.get(CONFIG)?.text.as_ref()?;
-    let setting = |line: &'_ str| line.split_once('=').map(|(key, value)| (key.to_owned(), value.to_owned()));
-    let settings: Vec<(String, String)> = text.lines().filter_map(setting).collect();
+    let text = facts.files.get(BACKUP_CONFIG).or_else(|| facts.files.get(CONFIG))?.text.as_ref()?;
+    let split = |line: &'_ str| line.split_once('=').map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let settings: Vec<(String, String)> =
+        text.lines().filter(|line| line.starts_with("pg")).filter_map(split).collect();
     let (key, _) =
         settings.iter().find(|(key, value)| key.ends_with("-host") && value == host.cluster_address.as_str())?;
     let path = format!("{}-path", key.strip_suffix("-host")?);
     settings.iter().find(|(key, _)| *key == path).map(|(_, value)| value.clone())
 }
 
-/// The members in the order of their `pgN` options on the archive host. Its own PostgreSQL comes first, because
-/// `archive-push` and `archive-get` work on pg1.
+/// The members in the order of their `pgN` options on an archive host. Its own PostgreSQL comes first, because
+/// `stanza-create --no-online` reads pg1.
 pub(super) fn members_in_order<'a>(context: &HostContext<'a>) -> Vec<&'a Host> {
     let mut hosts: Vec<_> = context.cluster.with(Role::Postgres).collect();
     hosts.sort_by_key(|host| host.name != context.host.name);
@@ -116,13 +141,31 @@ fn address<'a>(cluster: &'a Cluster, name: &str) -> &'a str {
     cluster.hosts.iter().find(|host| host.name.as_str() == name).map_or("", |host| host.cluster_address.as_str())
 }
 
-fn stored(number: u8, repository: Repository, secrets: &Secrets) -> Stored<'_> {
+fn repository_values<'a>(
+    context: &'a HostContext<'_>,
+    number: u32,
+    repository: &'a Repository,
+) -> RepositoryValues<'a> {
+    let secrets = &context.blueprint.secrets;
     let (keep, by_days) = match repository.retention {
         Retention::Count(count) => (count, false),
         Retention::Days(days) => (days, true),
     };
-    let passphrase = repository.encrypt.then(|| secrets.repository_passphrase());
-    Stored { number, keep, by_days, keep_diff: repository.keep_diff, passphrase }
+    let is_remote = repository.s3().is_none() && repository.host != context.host.name.as_str();
+    let needs_passphrase = match repository.storage {
+        // pgBackRest gets it from the repository's host, but `info` does that only for the first repository.
+        Storage::Disk { encrypt } => encrypt && !(is_remote && number == 1),
+        Storage::S3(_) => encrypts_bucket(context.blueprint, context.all),
+    };
+    RepositoryValues {
+        number,
+        address: is_remote.then(|| address(context.cluster, &repository.host)),
+        s3: repository.s3().map(|s3| s3_values(s3, secrets)),
+        keep,
+        by_days,
+        keep_diff: repository.keep_diff,
+        passphrase: needs_passphrase.then(|| secrets.repository_passphrase()),
+    }
 }
 
 fn s3_values<'a>(s3: &'a S3, secrets: &'a Secrets) -> S3Values<'a> {
@@ -146,32 +189,29 @@ fn s3_values<'a>(s3: &'a S3, secrets: &'a Secrets) -> S3Values<'a> {
     }
 }
 
-fn values<'a>(context: &'a HostContext<'_>, repository_host: &'a str, backups: &'a Backups) -> Values<'a> {
-    let (cluster, secrets) = (context.cluster, &context.blueprint.secrets);
-    let is_archive_host = context.host.has(Role::Archive);
-    let hosts = if is_archive_host { members_in_order(context) } else { vec![context.host] };
+fn values<'a>(context: &'a HostContext<'_>, backups: &'a Backups, purpose: Purpose) -> Values<'a> {
+    let (cluster, is_member) = (context.cluster, purpose == Purpose::Member);
+    let hosts = if is_member { vec![context.host] } else { members_in_order(context) };
     let members = hosts.into_iter().enumerate().map(|(index, host)| Member {
         number: index + 1,
         address: (host.name != context.host.name).then_some(host.cluster_address.as_str()),
         data_dir: data_dir(context, host),
     });
-    let clients = if is_archive_host {
-        cluster.with(Role::Postgres).map(|host| host.name.as_str()).collect()
-    } else {
-        vec![repository_host]
-    };
-    let local = backups.local.filter(|_| is_archive_host).map(|local| stored(1, local, secrets));
+    let members_call = cluster.members().filter(|_| context.host.has(Role::Archive));
+    let clients = members_call.chain(cluster.archive_hosts().filter(|_| context.host.is_member()));
+    let mut repositories = numbered(cluster, context.all);
+    repositories.retain(|_, repository| is_member || repository.host == context.host.name.as_str());
     Values {
-        has_directory: local.is_some(),
-        archive_address: backups.local.filter(|_| !is_archive_host).map(|_| address(cluster, repository_host)),
-        s3: backups.s3.as_ref().map(|s3| s3_values(s3, secrets)),
-        stored: local.into_iter().chain(backups.s3.as_ref().map(|s3| stored(2, s3.repository, secrets))).collect(),
-        own_data_dir: context.host.has(Role::Postgres).then(|| data_dir(context, context.host)),
+        repositories: repositories.into_iter().map(|(number, it)| repository_values(context, number, it)).collect(),
+        has_s3: backups.s3().is_some(),
+        has_several: backups.repositories.len() > 1,
+        has_several_hosts: is_member && cluster.archive_hosts().count() > 1,
+        own_data_dir: is_member.then(|| data_dir(context, context.host)),
         processes: backups.processes,
         // To pgBackRest, `*` means IPv4.
         tls_address: if cluster.families.internal() == Family::Ipv6 { "::" } else { "*" },
         tls_port: PGBACKREST_PORT,
-        clients,
+        clients: clients.map(|host| host.name.as_str()).collect(),
         stanza: cluster.name.as_str(),
         members: members.collect(),
         port: cluster.port,
@@ -181,11 +221,11 @@ fn values<'a>(context: &'a HostContext<'_>, repository_host: &'a str, backups: &
 /// The secrets in a rendered configuration.
 pub(super) fn read_secrets(text: &str) -> Vec<(&'static str, String)> {
     let secret = |line: &str| {
-        let (option, value) = line.split_once('=')?;
+        let (_, option, value) = setting(line)?;
         let key = match option {
-            "repo1-cipher-pass" | "repo2-cipher-pass" => REPOSITORY,
-            "repo2-s3-key" => S3_ACCESS_KEY,
-            "repo2-s3-key-secret" => S3_SECRET_KEY,
+            "cipher-pass" => REPOSITORY,
+            "s3-key" => S3_ACCESS_KEY,
+            "s3-key-secret" => S3_SECRET_KEY,
             _ => return None,
         };
         Some((key, value.to_owned()))

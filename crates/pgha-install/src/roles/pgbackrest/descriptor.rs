@@ -7,7 +7,7 @@ use super::names::{
     REPOSITORY, UNIT,
 };
 use super::version_skew::version_skew;
-use super::{adoption, clone, config, minimum_version, preflight, repository, resources, s3, stanza_version};
+use super::{adoption, changes, clone, config, minimum_version, preflight, repository, resources, s3, stanza_version};
 use crate::credentials::pki::{Authority, Subject};
 use crate::host::facts::{Facts, Probes};
 use crate::inventory::Role;
@@ -43,7 +43,7 @@ impl Descriptor for Pgbackrest {
         30
     }
 
-    /// Only the repository host has the timer, and only it has data.
+    /// Only the archive hosts have the timer, and only they have data.
     fn main_unit(&self) -> &'static str {
         BACKUP_TIMER
     }
@@ -110,6 +110,8 @@ impl Preflight for Pgbackrest {
         adoption::probe(&blueprint.cluster, probes);
         clone::probe(&blueprint.cluster, probes);
         probes.read(OWNER_FILE);
+        probes.read(CONFIG);
+        probes.stanza.extend(repository::directories(blueprint.cluster.name.as_str()));
         probes.disks.insert(REPOSITORY.to_owned());
         probes.certificates.insert(CERTIFICATE_FILE.to_owned());
     }
@@ -125,6 +127,8 @@ impl Preflight for Pgbackrest {
     fn check_cluster(&self, blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
         let reachable = blueprint.reachable(all);
         preflight::check_encryption(blueprint, &reachable, findings);
+        s3::check_encryption(blueprint, all, findings);
+        changes::announce(&blueprint.cluster, all, findings);
         if blueprint.cluster.s3().is_some_and(|s3| s3.credentials == S3Credentials::AccessKey) {
             s3::check_credentials(blueprint, findings);
         }
@@ -146,9 +150,14 @@ impl Removal for Pgbackrest {
         repository::directories(cluster.name.as_str()).into_iter().chain(owner).collect()
     }
 
-    fn replacement_notice(&self, old: &Host, new: &str) -> Option<String> {
+    fn describe_data(&self, facts: &Facts) -> Option<String> {
+        repository::describe(facts)
+    }
+
+    fn replacement_notice(&self, old: &Host) -> Option<String> {
+        let name = &old.name;
         old.has(Role::Archive)
-            .then(|| format!("{new} starts with a full backup; earlier backups stay in {REPOSITORY} on {}", old.name))
+            .then(|| format!("a new repository starts with a full backup; those of {name} stay in {REPOSITORY}"))
     }
 }
 

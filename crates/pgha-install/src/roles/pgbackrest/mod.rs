@@ -1,18 +1,21 @@
-//! The role `archive`: pgBackRest repositories for WAL and backups, and a TLS server on its host and on every member.
+//! The role `archive`: pgBackRest repositories for WAL and backups, and a TLS server on their hosts and on every member.
 
 mod adoption;
 mod backup_schedule;
+mod changes;
 pub(super) mod clone;
 mod config;
 mod descriptor;
 pub(super) mod minimum_version;
 pub(crate) mod names;
+pub(super) mod numbers;
+pub(crate) mod only_copies;
 mod owner;
 mod preflight;
 mod repository;
 mod resources;
 mod restore_units;
-mod s3;
+pub(super) mod s3;
 mod session;
 mod stanza_version;
 mod version_skew;

@@ -1,15 +1,17 @@
 //! The package, units, files and certificate of pgBackRest.
 
 use crate::credentials::pki::{AddressNames, Authority, CertificateKind, CommonName};
+use crate::inventory::model::Host;
 
 pub(super) const PACKAGE: &str = "pgbackrest";
 /// The TLS server.
 pub(crate) const UNIT: &str = "pgha-pgbackrest.service";
-/// Starts the scheduled backups, on the repository host.
+/// Starts the scheduled backups, on each archive host.
 pub(super) const BACKUP_TIMER: &str = "pgha-backup.timer";
 pub(crate) const CONFIG: &str = "/etc/pgbackrest/pgbackrest.conf";
-/// The start of the configuration line with the repository's passphrase.
-pub(super) const PASSPHRASE: &str = "repo1-cipher-pass=";
+/// The configuration for the backups that a member takes. pgBackRest refuses one file that has both the other members and the other
+/// hosts' repositories.
+pub(super) const BACKUP_CONFIG: &str = "/etc/pgbackrest/backup.conf";
 pub(super) const REPOSITORY: &str = "/var/lib/pgbackrest";
 /// The ID of the command that creates the stanza.
 pub(super) const STANZA_COMMAND: &str = "stanza";
@@ -32,3 +34,8 @@ pub(crate) const CERTIFICATE: CertificateKind = CertificateKind {
     for_localhost: false,
     address_names: AddressNames::Always,
 };
+
+/// The configuration of an archive host that has all members, and the repositories whose backups it takes.
+pub(crate) fn backup_config(host: &Host) -> &'static str {
+    if host.is_member() { BACKUP_CONFIG } else { CONFIG }
+}

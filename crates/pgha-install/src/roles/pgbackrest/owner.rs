@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use super::names::{CONFIG, OWNER_DIRECTORY, OWNER_FILE};
+use super::numbers;
+use super::repository::installed_value;
 use crate::host::content::Content;
 use crate::host::facts::Facts;
 use crate::host::manifest::{self, Manifest};
@@ -85,8 +87,15 @@ fn stored_id(facts: &Facts) -> Option<&str> {
 
 /// A host gets a configuration only after the check has accepted its location.
 fn has_used(facts: &Facts, s3: &S3) -> bool {
-    let config = facts.files.get(CONFIG).and_then(|file| file.text.as_deref()).unwrap_or_default();
-    let has = |key: &str, value: &str| config.lines().any(|line| line.split_once('=') == Some((key, value)));
-    facts.files.contains_key(&stanza_record(s3))
-        || (has("repo2-s3-endpoint", &s3.endpoint) && has("repo2-s3-bucket", &s3.bucket) && has("repo2-path", &s3.path))
+    facts.files.contains_key(&stanza_record(s3)) || is_configured(facts, s3)
+}
+
+/// After `destroy`, only the ID is left.
+pub(super) fn may_have_used(facts: &Facts, s3: &S3) -> bool {
+    has_used(facts, s3) || stored_id(facts).is_some() && Manifest::all_of(facts).is_empty()
+}
+
+pub(super) fn is_configured(facts: &Facts, s3: &S3) -> bool {
+    let has = |option: &str, value: &str| installed_value(facts, numbers::S3, option) == Some(value);
+    has("s3-endpoint", &s3.endpoint) && has("s3-bucket", &s3.bucket) && has("path", &s3.path)
 }

@@ -4,8 +4,8 @@ use super::repository::{newest_backup, passphrase};
 use crate::host::facts::Facts;
 use crate::host::manifest;
 use crate::inventory::Role;
-use crate::inventory::backups::Repository;
-use crate::inventory::model::{Archive, Cluster, Host};
+use crate::inventory::backups::Storage;
+use crate::inventory::model::{Cluster, Host};
 use crate::roles::blueprint::Blueprint;
 use crate::roles::descriptor::Findings;
 use crate::roles::postgres::names::SECRETS;
@@ -13,9 +13,11 @@ use crate::roles::postgres::names::SECRETS;
 /// pgBackRest cannot change the encryption of an existing repository.
 pub(super) fn check_encryption(blueprint: &Blueprint, known: &[(&Host, &Facts)], findings: &mut Findings) {
     let cluster = &blueprint.cluster;
-    let Archive::Pgbackrest { host: repository_host, backups } = &cluster.archive else { return };
-    let Some(Repository { encrypt, .. }) = &backups.local else { return };
-    for (host, facts) in known.iter().filter(|(host, _)| host.name.as_str() == repository_host) {
+    for repository in cluster.backups().into_iter().flat_map(|backups| &backups.repositories) {
+        let Storage::Disk { encrypt } = &repository.storage else { continue };
+        let Some((host, facts)) = known.iter().find(|(host, _)| host.name.as_str() == repository.host) else {
+            continue;
+        };
         let Some(known) = passphrase(cluster, facts) else { continue };
         let is = !known.is_empty();
         if *encrypt && is && known != blueprint.secrets.repository_passphrase() {
@@ -44,21 +46,20 @@ pub(super) fn check_encryption(blueprint: &Blueprint, known: &[(&Host, &Facts)],
 
 /// Announces the restore from backup that happens if all database hosts are new, or that there is no backup.
 pub(super) fn announce_restore(cluster: &Cluster, known: &[(&Host, &Facts)], findings: &mut Findings) {
-    let Archive::Pgbackrest { host: repository_host, backups } = &cluster.archive else { return };
+    let Some(backups) = cluster.backups() else { return };
     let has = |facts: &Facts, path: &str| facts.files.contains_key(path);
     let mut members = known.iter().filter(|(host, _)| host.has(Role::Postgres));
     let newest = newest_backup(cluster.name.as_str());
-    let has_backups = known.iter().any(|(host, facts)| host.name.as_str() == repository_host && has(facts, &newest));
+    let holder = known.iter().find(|(host, facts)| backups.has_disk_on(host.name.as_str()) && has(facts, &newest));
     if cluster.has_site() || cluster.adopt.is_some() || members.any(|(_, facts)| has(facts, SECRETS)) {
         return;
     }
-    if !has_backups {
-        if backups.s3.is_none() && known.iter().any(|(_, facts)| has(facts, manifest::PATH)) {
-            findings.remarks.push(format!(
-                "all database hosts are new, and {repository_host} has no backup of this cluster: ITS DATABASES WILL BE EMPTY"
-            ));
+    let Some((holder, _)) = holder else {
+        if backups.s3().is_none() && known.iter().any(|(_, facts)| has(facts, manifest::PATH)) {
+            let text = "all database hosts are new, and no archive host has a backup of this cluster: ITS DATABASES WILL BE EMPTY";
+            findings.remarks.push(text.to_owned());
         }
-        findings.remarks.extend(backups.s3.as_ref().map(|s3| {
+        findings.remarks.extend(backups.s3().map(|s3| {
             format!(
                 "all database hosts are new: if {} has backups of the cluster {}, it will be restored from the latest backup \
                  and all WAL archived since; if no host of that cluster is in this inventory, the run stops instead. \
@@ -68,10 +69,11 @@ pub(super) fn announce_restore(cluster: &Cluster, known: &[(&Host, &Facts)], fin
             )
         }));
         return;
-    }
+    };
     findings.remarks.push(format!(
-        "all database hosts are new, and {repository_host} has backups of this cluster: it will be restored from the latest \
-         backup and all WAL archived since"
+        "all database hosts are new, and {} has backups of this cluster: it will be restored from the latest backup and all \
+         WAL archived since",
+        holder.name
     ));
     if known.iter().any(|(_, facts)| facts.ensemble.is_some()) {
         findings.remarks.push(format!(

@@ -1,14 +1,46 @@
 //! The layout of the pgBackRest repository, and what facts reveal about its contents.
 
-use super::names::{CONFIG, PASSPHRASE, REPOSITORY};
+use pgha_core::restore::format_time;
+
+use super::names::{CONFIG, REPOSITORY};
 use crate::host::facts::Facts;
 use crate::inventory::model::Cluster;
+
+/// The number, name and value of an option such as `repo1-path=/x`.
+pub(super) fn setting(line: &str) -> Option<(u32, &str, &str)> {
+    let (number, rest) = line.strip_prefix("repo")?.split_once('-')?;
+    let (option, value) = rest.split_once('=')?;
+    Some((number.parse().ok()?, option, value))
+}
+
+/// Those of a host's installed configuration.
+pub(super) fn settings(facts: &Facts) -> impl Iterator<Item = (u32, &str, &str)> {
+    facts.files.get(CONFIG).and_then(|file| file.text.as_deref()).unwrap_or_default().lines().filter_map(setting)
+}
+
+pub(super) fn installed_value<'a>(facts: &'a Facts, repository: u32, name: &str) -> Option<&'a str> {
+    settings(facts).find(|(number, option, _)| (*number, *option) == (repository, name)).map(|(_, _, value)| value)
+}
+
+/// The number of the repository on the host's own disk, if its configuration has one.
+pub(super) fn own_number(facts: &Facts) -> Option<u32> {
+    let is_own = |(number, option, value): &(u32, &str, &str)| {
+        (*option, *value) == ("path", REPOSITORY) && installed_value(facts, *number, "type").is_none()
+    };
+    settings(facts).find(is_own).map(|(number, ..)| number)
+}
 
 /// The passphrase of the host's repository: empty if it is unencrypted, `None` if the host has no repository.
 pub(super) fn passphrase<'a>(cluster: &Cluster, facts: &'a Facts) -> Option<&'a str> {
     facts.files.get(&archive_info(cluster.name.as_str()))?;
-    let config = facts.files.get(CONFIG)?.text.as_ref().filter(|config| config.contains("repo1-path="))?;
-    Some(config.lines().find_map(|line| line.strip_prefix(PASSPHRASE)).unwrap_or_default())
+    Some(installed_value(facts, own_number(facts)?, "cipher-pass").unwrap_or_default())
+}
+
+/// The backups on the host's disk, as in `2 backups that restore the time from … to …`.
+pub(super) fn describe(facts: &Facts) -> Option<String> {
+    let ((from, to), count) = (facts.backups.span()?, facts.backups.ended.len());
+    let what = if count == 1 { "backup that restores" } else { "backups that restore" };
+    Some(format!("{count} {what} the time from {} to {}", format_time(from), format_time(to)))
 }
 
 /// The directories of a stanza.

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
+use super::config::Purpose;
 use super::names::{
-    CA_FILE, CERTIFICATE, CERTIFICATE_FILE, CONFIG, KEY_FILE, PAIR_FILE, PASSPHRASE, REPOSITORY, STANZA_COMMAND, TLS,
-    UNIT,
+    BACKUP_CONFIG, CA_FILE, CERTIFICATE, CERTIFICATE_FILE, CONFIG, KEY_FILE, PAIR_FILE, REPOSITORY, STANZA_COMMAND,
+    TLS, UNIT, backup_config,
 };
 use super::repository::archive_info;
 use super::{backup_schedule, clone, config, owner, restore_units, s3, session, web_identity};
 use crate::credentials::pki::Authority;
 use crate::inventory::Role;
-use crate::inventory::backups::Backups;
-use crate::inventory::model::Archive;
+use crate::inventory::backups::{Backups, S3};
 use crate::resource::{Command, File, Mask, Unit};
 use crate::roles::blueprint::HostContext;
 use crate::roles::postgres::names::AGENT_BINARY;
@@ -22,9 +22,7 @@ use crate::roles::template::RenderError;
 const SERVER_ENVIRONMENT: &str = "/etc/pgbackrest/server.env";
 
 pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), RenderError> {
-    let Archive::Pgbackrest { host: repository_host, backups } = &context.cluster.archive else {
-        return Ok(());
-    };
+    let Some(backups) = context.cluster.backups() else { return Ok(()) };
     steps.first(Mask("pgbackrest.service"));
     steps.directory("/etc/pgbackrest", 0o755, "root", "root");
     steps.directory(TLS, 0o750, "root", "postgres");
@@ -43,16 +41,20 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         let agent = programs.for_archive_host(&context.facts.machine).unwrap_or(&programs.agent);
         steps.file(File::program(AGENT_BINARY, agent.clone()).checked_by("\"$new\" backup take --help >/dev/null"));
     }
-    let config = config::render(context, repository_host, backups)?;
-    let file = File::public(CONFIG, &config).redacts(PASSPHRASE).owned(0o640, "root", "postgres");
-    // Also without S3, because the previous file may have these lines.
-    let mut file = s3::SECRET_LINES.into_iter().fold(file, File::redacts);
-    if let Some(repository) = &backups.s3 {
+    let own: Vec<_> = backups.repositories.iter().filter(|it| it.host == context.host.name.as_str()).collect();
+    let (is_member, own_s3) = (context.host.is_member(), own.iter().find_map(|it| it.s3()));
+    let config = config::render(context, backups, if is_member { Purpose::Member } else { Purpose::Backups })?;
+    let mut file = config::file(CONFIG, &config);
+    let bucket = if is_member { backups.s3() } else { own_s3 };
+    if let Some(repository) = bucket {
         web_identity::add(repository, steps);
         file = s3::add(context, repository, &config, file, steps);
     }
     steps.file(file);
-    if let Some(repository) = &backups.s3 {
+    if is_member && !own.is_empty() {
+        steps.file(config::file(BACKUP_CONFIG, &config::render(context, backups, Purpose::Backups)?));
+    }
+    if let Some(repository) = bucket {
         owner::add(context, repository, steps);
     }
     steps.file(File::public(SERVER_ENVIRONMENT, session::environment(context.cluster.version) + "\n"));
@@ -68,7 +70,7 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         .restart_because(outdated);
     steps.add(Phase::Services, unit);
     if context.host.has(Role::Postgres) {
-        let requests = config::render_requests(context, repository_host)?;
+        let requests = config::render_requests(context)?;
         steps.file(File::public("/etc/pgbackrest/backup-requests.conf", requests));
         clone::add(context, steps)?;
         restore_units::add(&backups.restore_test, steps)?;
@@ -77,28 +79,29 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     // those are replaced first.
     steps.file(File::public(CERTIFICATE_FILE, pair.certificate).without_diff());
     steps.file(File::public(KEY_FILE, pair.key).without_diff().owned(0o600, "postgres", "postgres"));
-    if context.host.has(Role::Archive) {
+    if !own.is_empty() {
         steps.directory(REPOSITORY, 0o750, "postgres", "postgres");
-        create_stanza(context, backups, steps);
+        create_stanza(context, backups, own_s3, steps);
         backup_schedule::add(context, backups, steps)?;
     }
     Ok(())
 }
 
-fn create_stanza(context: &HostContext<'_>, backups: &Backups, steps: &mut StepBuilder) {
-    let stanza = context.cluster.name.as_str();
+fn create_stanza(context: &HostContext<'_>, backups: &Backups, s3: Option<&S3>, steps: &mut StepBuilder) {
+    let (stanza, config) = (context.cluster.name.as_str(), backup_config(context.host));
     let mut script = format!(
-        "runuser -u postgres -- pgbackrest --config={CONFIG} --stanza={stanza} --log-level-stderr=warn stanza-create"
+        "runuser -u postgres -- pgbackrest --config={config} --stanza={stanza} --log-level-stderr=warn stanza-create"
     );
-    // Otherwise pgBackRest looks for a primary.
-    if site::is_standby(context.cluster, context.all) {
+    // Otherwise pgBackRest looks for a primary, and waits for members that are down.
+    if context.host.is_member() || site::is_standby(context.cluster, context.all) {
         script.push_str(" --no-online");
     }
-    let record = backups.s3.as_ref().map(owner::stanza_record);
+    let record = s3.map(owner::stanza_record);
     if let Some(record) = &record {
         script = format!("{script} && install -D --mode=600 /dev/null {record}");
     }
-    let proofs: Vec<String> = backups.local.map(|_| archive_info(stanza)).into_iter().chain(record).collect();
+    let on_disk = backups.has_disk_on(context.host.name.as_str()).then(|| archive_info(stanza));
+    let proofs: Vec<String> = on_disk.into_iter().chain(record).collect();
     let looked_at = proofs.clone();
     steps.add(
         Phase::Cluster,

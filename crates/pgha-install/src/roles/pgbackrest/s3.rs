@@ -1,18 +1,47 @@
-//! The S3 repository: its credentials and CA, and the check that its settings work before a host gets them.
+//! The S3 repository: its credentials, CA and encryption, and the check that its settings work before a host gets them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::names::{CONFIG, S3_CA_FILE};
-use super::owner;
+use super::repository::installed_value;
+use super::{numbers, owner};
 use crate::credentials::secrets::{S3_ACCESS_KEY, S3_SECRET_KEY};
+use crate::host::facts::Facts;
 use crate::inventory::backups::S3;
 use crate::resource::File;
 use crate::roles::blueprint::{Blueprint, HostContext};
 use crate::roles::descriptor::{Findings, Refusal};
 use crate::roles::steps::StepBuilder;
 
-/// The starts of the configuration lines that plans hide.
-pub(super) const SECRET_LINES: [&str; 3] = ["repo2-s3-key=", "repo2-s3-key-secret=", "repo2-cipher-pass="];
+/// Whether the cluster has an S3 repository that is encrypted. pgBackRest cannot convert an existing one.
+pub(crate) fn encrypts_bucket(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> bool {
+    let Some(s3) = blueprint.cluster.s3() else { return false };
+    let may_exist = blueprint.claim.takes_over || all.values().any(|facts| owner::may_have_used(facts, s3));
+    s3.encrypt.or_else(|| installed_encryption(s3, all)).unwrap_or(!may_exist || blueprint.secrets.knows_passphrase())
+}
+
+/// `None` if no host is configured for this location.
+fn installed_encryption(s3: &S3, all: &BTreeMap<String, Facts>) -> Option<bool> {
+    let facts = all.values().find(|facts| owner::is_configured(facts, s3))?;
+    Some(installed_value(facts, numbers::S3, "cipher-type").is_some())
+}
+
+/// Reports an existing repository that does not get the default.
+pub(super) fn check_encryption(blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
+    let Some(s3) = blueprint.cluster.s3().filter(|s3| s3.encrypt.is_none()) else { return };
+    if !encrypts_bucket(blueprint, all) {
+        findings.remarks.push(format!(
+            "the repository {} stays unencrypted, because pgBackRest cannot convert it. A new archive.s3.path starts an \
+             encrypted one; archive.s3.encrypt = false ends this note",
+            s3.location()
+        ));
+    } else if installed_encryption(s3, all).is_some() && !blueprint.secrets.knows_passphrase() {
+        let what =
+            format!("the S3 repository is encrypted, but {} lacks its passphrase", blueprint.secrets.path().display());
+        let help = "`pgha-install reclaim INVENTORY` gets it back from the hosts".to_owned();
+        findings.refusals.push(Refusal { host: None, what, help });
+    }
+}
 
 /// Adds what the repository needs, and returns `file`, the configuration with the text `config`.
 ///

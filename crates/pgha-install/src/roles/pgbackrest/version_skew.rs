@@ -5,16 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::names::PACKAGE;
 use crate::host::facts::Facts;
-use crate::inventory::Role;
-use crate::inventory::model::{Archive, Cluster};
+use crate::inventory::model::Cluster;
 
-/// One line for each host that cannot exchange WAL or backups with the archive host.
+/// One line for each host that cannot exchange WAL or backups with the first archive host.
 pub(super) fn version_skew(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Vec<String> {
-    let Archive::Pgbackrest { host: archive, .. } = &cluster.archive else { return Vec::new() };
+    let Some(archive) = cluster.archive_hosts().map(|host| host.name.as_str()).find(|name| all.contains_key(*name))
+    else {
+        return Vec::new();
+    };
     let wanted = all.get(archive).and_then(version);
-    let members = cluster.with(Role::Postgres).map(|host| host.name.as_str());
+    let hosts = cluster.members().chain(cluster.archive_hosts()).map(|host| host.name.as_str());
     let mut lines = Vec::new();
-    for name in members.chain([archive.as_str()]).collect::<BTreeSet<_>>() {
+    for name in hosts.collect::<BTreeSet<_>>() {
         let Some(facts) = all.get(name) else { continue };
         if let Some((own, wanted)) = version(facts).zip(wanted).filter(|(own, wanted)| own != wanted) {
             lines.push(format!(

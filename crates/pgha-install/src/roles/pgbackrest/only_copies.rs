@@ -1,0 +1,121 @@
+//! Refuses to take a repository out of the cluster while no other one can restore a part of its recovery window.
+
+use std::collections::BTreeMap;
+
+use jiff::{SignedDuration, Timestamp};
+use pgha_core::restore::{Catalog, Repository, format_time};
+use pgha_core::types::lsn::{Lsn, Timeline};
+
+use super::repository::{describe, own_number};
+use crate::host::facts::Facts;
+use crate::host::manifest::Manifest;
+use crate::roles::blueprint::Blueprint;
+use crate::roles::descriptor::Refusal;
+
+/// The archive hosts take their backups one after the other. The next one starts within this time.
+const HANDOVER: SignedDuration = SignedDuration::from_secs(20);
+
+/// A time that a repository can restore.
+#[derive(Debug, Clone, Copy)]
+struct Period {
+    from: Timestamp,
+    to: Timestamp,
+    /// The end of its WAL, if that is known.
+    end: Option<(Timeline, Lsn)>,
+}
+
+/// The hosts with backups that this run removes, or whose repository it takes out of use.
+pub(crate) fn retiring<'a>(blueprint: &Blueprint, all: &'a BTreeMap<String, Facts>) -> Vec<(&'a str, &'a Facts)> {
+    let is_retiring = |(name, facts): &(&str, &Facts)| {
+        let leaves = blueprint.leaving.hosts.iter().any(|host| host.name.as_str() == *name);
+        let stays = blueprint.cluster.archive_hosts().any(|host| host.name.as_str() == *name);
+        let is_ours = !facts.backups.ended.is_empty() && !Manifest::all_of(facts).is_empty();
+        is_ours && !stays && (leaves || own_number(facts).is_some())
+    };
+    all.iter().map(|(name, facts)| (name.as_str(), facts)).filter(is_retiring).collect()
+}
+
+/// `catalog` is what the cluster can restore before the run, and `days` the length of its recovery window.
+pub(crate) fn refusals(retiring: &[(&str, &Facts)], catalog: &Catalog, days: u32, now: Timestamp) -> Vec<Refusal> {
+    let start = now.checked_sub(SignedDuration::from_hours(24 * i64::from(days.max(1)))).unwrap_or(Timestamp::MIN);
+    let is_at = |repository: &Repository, facts: &Facts| own_number(facts) == Some(repository.number);
+    let remaining = catalog.repositories.iter().filter(|it| !retiring.iter().any(|(_, facts)| is_at(it, facts)));
+    let mut others: Vec<Period> = remaining.flat_map(|it| periods(it, true)).collect();
+    others.sort_by_key(|period| period.from);
+    let refusal = |(name, facts): &(&str, &Facts)| {
+        let (from, to) = facts.backups.span()?;
+        let listed = catalog.repositories.iter().find(|it| is_at(it, facts) && it.error.is_none());
+        let own = listed.map_or_else(|| vec![Period { from, to, end: None }], |it| periods(it, false));
+        let recent = own.into_iter().filter(|it| it.to > start).map(|it| Period { from: it.from.max(start), ..it });
+        let (from, to) = recent.filter_map(|it| uncovered(it, &others)).min()?;
+        let (from, to) = (format_time(from), format_time(to));
+        Some(Refusal {
+            host: Some((*name).to_owned()),
+            what: format!("it has {}, and no other repository is known to restore {from} to {to}", describe(facts)?),
+            help: format!(
+                "keep the host until `pghactl backups` shows another repository that covers the last {days} days; the role \
+                 `archive` gives a host one. To lose that time instead, add --abandon-backups"
+            ),
+        })
+    };
+    retiring.iter().filter_map(refusal).collect()
+}
+
+/// With `from_start`, each counts from the start of its first backup, which had to wait for those of the other hosts.
+fn periods(repository: &Repository, from_start: bool) -> Vec<Period> {
+    let spans = repository.windows.iter().flat_map(|window| window.spans.iter().map(|span| (window.timeline, span)));
+    let periods = spans.map(|(timeline, span)| {
+        let first = repository.backups.iter().find(|backup| from_start && backup.stop_lsn == span.from_lsn);
+        let from = first.filter(|it| span.from.duration_since(it.ended) < HANDOVER).map_or(span.from, |it| it.started);
+        Period { from, to: span.to, end: Some((timeline, span.to_lsn)) }
+    });
+    periods.collect()
+}
+
+/// The first part of `own` that none of `others` has. They are in the order of their starts.
+fn uncovered(own: Period, others: &[Period]) -> Option<(Timestamp, Timestamp)> {
+    let mut from = own.from;
+    for other in others.iter().filter(|other| other.to.duration_since(own.from) > -HANDOVER) {
+        if other.from.duration_since(from) > HANDOVER {
+            return Some((from, other.from.min(own.to)));
+        }
+        from = from.max(other.to);
+        // WAL that a repository has missed arrives there later.
+        let has_all_wal = own.end.zip(other.end).is_some_and(|(own, other)| own.0 == other.0 && own.1 <= other.1);
+        if has_all_wal || own.to.duration_since(from) <= HANDOVER {
+            return None;
+        }
+    }
+    Some((from, own.to))
+}
+
+#[cfg(test)]
+mod tests {
+    use pgha_core::restore::{Span, Window};
+
+    use super::*;
+    use crate::host::facts::StoredBackups;
+
+    #[test]
+    fn a_former_archive_host_stays_until_the_others_cover_the_window() {
+        let day = |day: i64| Timestamp::from_second(day * 86_400).unwrap();
+        let backups = StoredBackups { ended: vec![day(9), day(2)], archived: Some(day(10)), size: None };
+        let former = Facts { backups, ..Facts::default() };
+        let refused = |spans: &[(i64, i64)], today: i64| {
+            let span =
+                |&(from, to): &(i64, i64)| Span { from: day(from), to: day(to), from_lsn: Lsn(1), to_lsn: Lsn(2) };
+            let (ancestors, spans, gaps) = (Vec::new(), spans.iter().map(span).collect(), Vec::new());
+            let windows = vec![Window { timeline: Timeline(1), ancestors, since: None, abandoned: None, spans, gaps }];
+            let repositories = vec![Repository { number: 1, error: None, backups: Vec::new(), windows }];
+            let catalog = Catalog { repositories, ..Catalog::default() };
+            refusals(&[("old", &former)], &catalog, 7, day(today)).pop().map(|refusal| refusal.what)
+        };
+        let part = |from, to| format!("restore {} to {}", format_time(day(from)), format_time(day(to)));
+        let what = refused(&[(10, 11)], 11).unwrap();
+        let all = format!("2 backups that restore the time from {} to {}", format_time(day(2)), format_time(day(10)));
+        assert!(what.contains(&all) && what.ends_with(&part(4, 10)), "{what}");
+        assert!(refused(&[(1, 6), (7, 11)], 11).unwrap().ends_with(&part(6, 7)));
+        assert!(refused(&[], 11).unwrap().ends_with(&part(4, 10)));
+        assert_eq!([refused(&[(3, 11)], 11), refused(&[(10, 18)], 18)], [None, None]);
+    }
+}
