@@ -11,7 +11,7 @@ use pgha_install::credentials::pki::Pki;
 use pgha_install::credentials::secrets::Secrets;
 use pgha_install::engine::plan::HostPlan;
 use pgha_install::host::content::Content;
-use pgha_install::host::facts::{Facts, FileFact, UnitFact};
+use pgha_install::host::facts::{DiskFact, Facts, FileFact, StoredBackups, UnitFact};
 use pgha_install::host::operation::{Operation, WriteFile};
 use pgha_install::inventory::model::Leaving;
 use pgha_install::roles::binaries::Programs;
@@ -20,6 +20,7 @@ use pgha_install::{inventory, preflight};
 
 const HOSTS: &str = "hosts = [{ name = 'db1', address = '192.0.2.1', roles = ['postgres', 'zookeeper'] }, \
                      { name = 'backup', address = '192.0.2.2', roles = ['archive'] }]\n[archive]\nkind = 'pgbackrest'\n";
+const DEFAULT_S3: &str = "[archive.s3]\nendpoint = 's3.example.com'\nbucket = 'backups'\n";
 const S3: &str = "[archive.s3]\nendpoint = 's3.example.com'\nbucket = 'backups'\nencrypt = true\n";
 const CREDENTIALS: &str = "s3_access_key = 'hunter1'\ns3_secret_key = 'hunter2'\nrepository_passphrase = 'hunter3'\n";
 const CONFIG: &str = "/etc/pgbackrest/pgbackrest.conf";
@@ -101,6 +102,74 @@ fn backups_expire_by_age_unless_the_inventory_counts_them() {
     }
     let counted = config("keep_full = 2\n");
     assert!(counted.contains("repo1-retention-full=2\n") && !counted.contains("retention-full-type"), "{counted}");
+}
+
+fn with_config(config: &str) -> Facts {
+    let file = FileFact { text: Some(config.to_owned()), ..FileFact::default() };
+    Facts { files: [(CONFIG.to_owned(), file)].into(), ..Facts::default() }
+}
+
+#[test]
+fn a_member_archives_to_both_repositories_and_backs_up_into_its_own() {
+    let both = blueprint("encrypt = true\n", CREDENTIALS);
+    let (member, archive) = (plan(&both, MEMBER, None), plan(&both, ARCHIVE_HOST, None));
+    let (config, backups) = (text(&member, CONFIG), text(&member, "/backup.conf"));
+    assert!(
+        config.contains("repo1-host=192.0.2.2\n") && config.contains("repo3-path=/var/lib/pgbackrest\n"),
+        "{config}"
+    );
+    assert!(backups.contains("repo3-cipher-pass=hunter3\n") && !backups.contains("repo1-"), "{backups}");
+    let environment = text(&member, "backup.env");
+    assert!(environment.contains("CONFIG=/etc/pgbackrest/backup.conf\n") && environment.contains("\"3=/var/lib/"));
+    assert!(text(&archive, "backup.env").contains("\"1=/var/lib/") && !text(&archive, CONFIG).contains("repo3-"));
+    let requests = text(&member, "backup-requests.conf");
+    assert!(requests.contains("repo101-host=192.0.2.2\n") && requests.contains("repo103-host=192.0.2.1\n"));
+    assert!(!serde_json::to_string(&plan(&both, MEMBER, Some(String::new()))).unwrap().contains("hunter"));
+}
+
+#[test]
+fn the_plan_announces_a_second_repository_with_its_space() {
+    let findings = |keys: &str, free_gib: u64| {
+        let backups = StoredBackups { ended: vec![jiff::Timestamp::UNIX_EPOCH], archived: None, size: Some(5 << 20) };
+        let existing = Facts { backups, ..with_config("repo1-path=/var/lib/pgbackrest\nrepo1-retention-full=2\n") };
+        let disks = vec![DiskFact { path: "/var".to_owned(), free: free_gib << 20, target: "/".to_owned() }];
+        let all = [("db1".to_owned(), Facts { disks, ..Facts::default() }), ("backup".to_owned(), existing)];
+        let findings = preflight::check(&blueprint(keys, ""), &all.into());
+        (findings.remarks.join("\n"), findings.refusals.iter().any(|it| it.what.contains("a second repository")))
+    };
+    let (remarks, is_refused) = findings("", 6);
+    for part in [
+        "db1: it gets a second repository, repo3",
+        "on backup (5.0 GiB), and 6.0 GiB",
+        "7 days restorable instead of 2",
+    ] {
+        assert!(remarks.contains(part) && !is_refused, "{part}: {remarks}");
+    }
+    assert!(findings("", 4).1);
+    let (remarks, is_refused) = findings("second_repository = false\nkeep_full = 2\n", 4);
+    assert!(!remarks.contains("repo3") && !remarks.contains("7 days") && !is_refused, "{remarks}");
+}
+
+#[test]
+fn only_an_existing_bucket_or_a_key_leaves_s3_unencrypted() {
+    let keys = "s3_access_key = 'a'\ns3_secret_key = 'b'\n";
+    let config = |blueprint: &Blueprint, installed| text(&plan(blueprint, MEMBER, installed), CONFIG);
+    let is_encrypted = |config: &str| config.contains("repo2-cipher-type=aes-256-cbc\nrepo2-cipher-pass=");
+    let mut default = blueprint(DEFAULT_S3, keys);
+    assert!(is_encrypted(&config(&default, None)) && !config(&default, None).contains("cipher-pass=\n"));
+    let plain = config(&blueprint(&format!("{DEFAULT_S3}encrypt = false"), keys), None);
+    assert!(!is_encrypted(&plain));
+
+    let installed = BTreeMap::from([("db1".to_owned(), with_config(&plain))]);
+    assert!(preflight::check(&default, &installed).remarks.iter().any(|it| it.contains("stays unencrypted")));
+    let changed = blueprint(&format!("processes = 8\n{DEFAULT_S3}"), keys);
+    assert!(!is_encrypted(&config(&changed, Some(plain.clone()))));
+    assert!(is_encrypted(&config(&blueprint(&format!("{DEFAULT_S3}path = '/new'"), keys), Some(plain))));
+
+    // After the loss of every host, only the secrets file tells.
+    let mut with_passphrase = blueprint(DEFAULT_S3, CREDENTIALS);
+    (default.claim.takes_over, with_passphrase.claim.takes_over) = (true, true);
+    assert_eq!([&default, &with_passphrase].map(|it| is_encrypted(&config(it, None))), [false, true]);
 }
 
 #[test]

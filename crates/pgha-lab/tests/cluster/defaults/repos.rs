@@ -1,7 +1,149 @@
-//! The recovery window.
+//! The recovery window survives further backups, the loss of a host, and its removal.
 
+use std::fs;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use pgha_lab::cluster::{Cluster, DATABASES};
+use pgha_lab::wait::until;
+use serde_json::Value;
+
+use super::scene;
+use crate::recovery::archived;
 use crate::sections::Section;
+use crate::site::{Said, Site};
+
+const LIMIT: Duration = Duration::from_secs(120);
+const PGBACKREST: &str = "runuser -u postgres -- pgbackrest --stanza=main";
 
 pub(super) fn sections() -> Vec<Section> {
-    Vec::new()
+    vec![
+        Section::new("safety-backups", safety_backups),
+        Section::new("lost-archive-host", lost_archive_host),
+        Section::new("only-copy", only_copy),
+    ]
+}
+
+fn expect(said: &Said, code: i32, parts: &[&str]) -> Result<()> {
+    let is_expected = said.code == Some(code) && parts.iter().all(|part| said.text.contains(part));
+    ensure!(is_expected, "expected status {code} and {parts:?}, got {:?}:\n{}", said.code, said.text);
+    Ok(())
+}
+
+fn value(cluster: &Cluster<'_>, query: &str) -> Result<String> {
+    cluster.write(query)?.into_iter().flatten().next().flatten().with_context(|| format!("no value from {query}"))
+}
+
+/// The labels of a repository's backups, once no backup runs.
+fn labels(cluster: &Cluster<'_>, repository: u8) -> Result<Vec<String>> {
+    for name in DATABASES {
+        let host = cluster.host(name)?;
+        until("the end of the backups", LIMIT, || {
+            let jobs = host.run("systemctl list-jobs")?;
+            Ok(if jobs.contains("pgha-backup") { Err(jobs) } else { Ok(()) })
+        })?;
+    }
+    let text = cluster.host("db3")?.run(&format!("{PGBACKREST} --repo={repository} --output=json info"))?;
+    let info: Value = serde_json::from_str(&text)?;
+    let backups = info[0]["backup"].as_array().filter(|it| !it.is_empty());
+    let backups = backups.with_context(|| format!("no backups in repo{repository}: {text}"))?;
+    Ok(backups.iter().filter_map(|backup| Some(backup["label"].as_str()?.to_owned())).collect())
+}
+
+fn await_segment(cluster: &Cluster<'_>, repository: u8, segment: &str) -> Result<()> {
+    let fetch = format!("{PGBACKREST} --repo={repository} archive-get {segment} /tmp/fetched && rm /tmp/fetched");
+    let host = cluster.host("db3")?;
+    Ok(until(&format!("{segment} in repo{repository}"), LIMIT, || {
+        let output = host.exec(&fetch)?;
+        Ok(if output.success() { Ok(()) } else { Err(output.stdout + &output.stderr) })
+    })?)
+}
+
+fn write_segment(cluster: &Cluster<'_>) -> Result<String> {
+    cluster.write("SELECT pg_create_restore_point('filler')")?;
+    value(cluster, "SELECT pg_walfile_name(pg_switch_wal())")
+}
+
+fn safety_backups(site: &Site<'_>) -> Result<String> {
+    let cluster = &scene::cluster(site)?;
+    let before = [labels(cluster, 1)?, labels(cluster, 3)?];
+    for _ in 0..2 {
+        cluster.host("db1")?.run("pghactl backup --full")?;
+    }
+    for (repository, before) in [1, 3].into_iter().zip(before) {
+        let after = labels(cluster, repository)?;
+        ensure!(after.starts_with(&before) && after.len() == before.len() + 2, "{before:?} became {after:?}");
+    }
+    Ok("nothing has expired in either repository".to_owned())
+}
+
+/// db2 is the primary and has repo1.
+fn lost_archive_host(site: &Site<'_>) -> Result<String> {
+    let cluster = &scene::cluster(site)?;
+    let (kept, backups) = (labels(cluster, 1)?, labels(cluster, 3)?.len());
+    let (db2, db3) = (cluster.host("db2")?, cluster.host("db3")?);
+    if cluster.await_complete(LIMIT)?.primary != "db2" {
+        db3.run("pghactl switchover --yes --candidate db2")?;
+        cluster.await_complete(LIMIT)?;
+    }
+    // pgBackRest records the end of a backup to the second.
+    cluster.write("CREATE TABLE ledger AS SELECT generate_series(1, 1000) AS id; SELECT pg_sleep(1)")?;
+    let time = value(cluster, "SELECT clock_timestamp()::text")?;
+    cluster.write("DELETE FROM ledger")?;
+
+    db2.power_off()?;
+    let without_db2 = || {
+        cluster.await_successor("db2", LIMIT)?;
+        until("a write", LIMIT, || Ok(write_segment(cluster).map_err(|error| error.to_string())))?;
+        archived(cluster)?;
+        let begun = Instant::now();
+        let segments = (0..5).map(|_| write_segment(cluster)).collect::<Result<Vec<_>>>()?;
+        archived(cluster)?;
+        let elapsed = begun.elapsed();
+        ensure!(elapsed < Duration::from_secs(12), "five segments took {elapsed:?}, as if repo1 were awaited");
+
+        let backup = db3.exec("pghactl backup 2>&1")?;
+        ensure!(!backup.success() && backup.stdout.contains("repo3: backup "), "{}", backup.stdout);
+        let options = ["--time", &time, "--database", "postgres", "--table", "public.ledger", "--replace"];
+        expect(&site.order("restore", &options)?, 0, &["repo3"])?;
+        let rows = value(cluster, "SELECT count(*)::text FROM ledger")?;
+        ensure!(rows == "1000", "the restored table has {rows} rows");
+        anyhow::Ok((segments, elapsed))
+    };
+    let outcome = without_db2();
+    db2.power_on()?;
+    let (segments, elapsed) = outcome?;
+
+    cluster.await_complete(LIMIT)?;
+    segments.iter().try_for_each(|segment| await_segment(cluster, 1, segment))?;
+    ensure!(labels(cluster, 1)?.starts_with(&kept) && labels(cluster, 3)?.len() > backups, "a backup is missing");
+    cluster.write("DROP TABLE ledger")?;
+    Ok(format!("five segments in {elapsed:.1?} without repo1, which has them now"))
+}
+
+/// db3 is the only archive host of the inventory, as in one of an earlier `init`, so db1 gets a new repository.
+fn only_copy(site: &Site<'_>) -> Result<String> {
+    let cluster = &scene::cluster(site)?;
+    let (inventory, kept) = (site.inventory(), labels(cluster, 1)?);
+    let single = fs::read_to_string(&inventory)?.replacen(", \"archive\"]", "]", 1);
+    fs::write(&inventory, &single)?;
+    let announced = ["db1: it gets a second repository, repo1", "as much space", "db2: the cluster stops using its"];
+    expect(&site.install(&inventory, &["--plan"])?, 0, &announced)?;
+    site.converge()?;
+    let first = labels(cluster, 1)?;
+    ensure!(first.len() == 1 && !kept.contains(&first[0]), "the new repository has {first:?}");
+    let missed = write_segment(cluster)?;
+
+    // Only db1 would remain, whose repository has just begun.
+    fs::write(&inventory, single.replacen("\"haproxy\"]", "\"haproxy\", \"archive\"]", 1))?;
+    let remove = |options: &[&str]| site.order("remove", &[&["db2", "db3", "--with-data", "--plan"], options].concat());
+    let refusal = "no other repository is known to restore";
+    expect(&remove(&[])?, 1, &["db2: check: it has ", "db3: check: it has ", refusal, "--abandon-backups"])?;
+    expect(&remove(&["--abandon-backups"])?, 0, &["delete the data, including ", "that restore"])?;
+
+    scene::restore(site)?;
+    cluster.host("db1")?.run("rm --recursive /var/lib/pgbackrest/archive /var/lib/pgbackrest/backup")?;
+    ensure!(labels(cluster, 1)?.starts_with(&kept), "db2's backups are not in use again");
+    await_segment(cluster, 1, &missed)?;
+    Ok("announced, refused, and db2's repository has caught up".to_owned())
 }

@@ -74,7 +74,7 @@ pub(crate) fn restore_tests(site: &Site<'_>) -> Result<String> {
     Ok(format!("{segment} was found damaged in repo2"))
 }
 
-/// The server accepts connections but does not answer. No WAL is lost, and a switchover goes ahead.
+/// The server accepts connections but does not answer. No WAL is lost or kept waiting, and a switchover goes ahead.
 pub(crate) fn outage(site: &Site<'_>) -> Result<String> {
     let cluster = &site.cluster()?;
     let host = cluster.host(BALANCER)?;
@@ -85,6 +85,7 @@ pub(crate) fn outage(site: &Site<'_>) -> Result<String> {
         let segment = write_segment(cluster, 1000)?;
         cluster.host("db1")?.run("pghactl switchover --yes")?;
         await_finding(cluster, "repository_unusable", true)?;
+        archived(cluster)?;
         anyhow::Ok(segment)
     };
     let segment = during_outage();
@@ -93,7 +94,8 @@ pub(crate) fn outage(site: &Site<'_>) -> Result<String> {
     let after = cluster.await_complete(LIMIT)?.primary;
     ensure!(after != before, "{after} is still the primary");
     archived(cluster)?;
-    [1, 2].into_iter().try_for_each(|repository| ensure_archived(cluster, repository, &segment))?;
+    let in_both = || [1, 2].into_iter().try_for_each(|repository| ensure_archived(cluster, repository, &segment));
+    until("the WAL of the outage", LIMIT, || Ok(in_both().map_err(|error| error.to_string())))?;
     ensure_no_gap(cluster)?;
     Ok(format!("{after} has archived the WAL of {before}"))
 }

@@ -39,7 +39,9 @@ pub(crate) fn clone(site: &Site<'_>) -> Result<String> {
     );
     fs::write(site.secrets(), secrets)?;
     site.extend(&(object_store::section().replace("archive.s3", "clone.s3") + "encrypt = true"))?;
-    site.extend(&format!("archive.s3.path = '/staging'\nclone.cluster = 'misspelled'\nclone.time = '{time}'"))?;
+    site.extend(&format!(
+        "archive.s3.path = '/staging'\narchive.keep_full = 2\nclone.cluster = 'misspelled'\nclone.time = '{time}'"
+    ))?;
     refused("no backup")?;
     site.extend("clone.cluster = 'main'\nclone.sql.postgres = 'UPDATE customers SET typo = 1'")?;
     refused("clone.sql.postgres failed")?;
