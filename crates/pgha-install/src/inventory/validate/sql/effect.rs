@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use toml::{Spanned, Value};
+use toml::Value;
 
 use crate::inventory::problem::Problems;
 use crate::inventory::schema::Inventory;
+use crate::inventory::spanned::Spanned;
 use crate::inventory::sql_objects::{CRON, CRON_DATABASE};
 use crate::inventory::sql_schema::{DatabaseSection, RoleSection};
 
