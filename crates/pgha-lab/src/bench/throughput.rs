@@ -14,8 +14,11 @@ use crate::{
 };
 
 const BASELINE_HOSTS: [&str; 3] = ["base1", "base2", "base3"];
-const PAIRS: usize = 20;
-const SECONDS: u32 = 5;
+/// Single runs vary by a tenth, and the difference in question is a few percent.
+const PAIRS: usize = 150;
+const SECONDS: u32 = 1;
+/// The first backup may still be running.
+const WARM_UP_PAIRS: usize = 10;
 const CLIENTS: u32 = 8;
 const TABLE: &str = "create table pgha_throughput (client int)";
 const SCRIPT: &str = "insert into pgha_throughput values (:client_id)";
@@ -40,9 +43,8 @@ impl Throughput {
             tracing::info!("commits per second of the baseline and of this build: {rates:.0?}");
             Ok::<_, Error>(rates)
         };
-        // The first backup may still be running.
-        pair(0)?;
-        let pairs = (0..PAIRS).map(pair).collect::<Result<_>>()?;
+        let mut pairs = (0..WARM_UP_PAIRS + PAIRS).map(pair).collect::<Result<Vec<_>>>()?;
+        pairs.drain(..WARM_UP_PAIRS);
         lab.down()?;
         Ok(Self(pairs))
     }
@@ -52,12 +54,13 @@ impl Throughput {
         let rate = |side: usize| median(self.0.iter().map(|pair| pair[side])).unwrap_or_default();
         let mut changes: Vec<_> = self.0.iter().map(|[baseline, current]| (current / baseline - 1.0) * 100.0).collect();
         changes.sort_by(f64::total_cmp);
-        let quarter = changes.len() / 4;
-        let [low, high] = [changes.get(quarter), changes.iter().nth_back(quarter)].map(|it| it.unwrap_or(&0.0));
+        // The number of pairs below the true median is binomial: twice its standard deviation is the root of their count.
+        let rank = (changes.len() / 2).saturating_sub(changes.len().isqrt());
+        let [low, high] = [changes.get(rank), changes.iter().nth_back(rank)].map(|it| it.unwrap_or(&0.0));
         format!(
             "\nCommits per second of {CLIENTS} pgbench clients that insert single rows through HAProxy: medians of {} \
              alternating pairs of runs of {SECONDS} s.\n\n\
-             | baseline | pgha | change per pair | its quartiles |\n|---:|---:|---:|---:|\n\
+             | baseline | pgha | change per pair | its 95% confidence interval |\n|---:|---:|---:|---:|\n\
              | {:.0} | {:.0} | {:+.1}% | {low:+.1}% to {high:+.1}% |\n",
             self.0.len(),
             rate(0),
@@ -85,7 +88,7 @@ mod tests {
     #[test]
     fn each_run_is_compared_with_its_neighbor() {
         let pairs = [[100.0, 99.0], [200.0, 196.0], [400.0, 388.0], [100.0, 50.0], [1000.0, 1500.0]];
-        let text = Throughput(pairs.into()).markdown();
+        let text = Throughput(pairs.repeat(10)).markdown();
         assert!(text.contains("| 200 | 196 | -2.0% | -3.0% to -1.0% |\n"), "{text}");
     }
 }
