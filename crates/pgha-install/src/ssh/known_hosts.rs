@@ -102,7 +102,7 @@ impl KnownHosts {
         let principals = certificate.valid_principals();
         let is_for = |name: &&str| {
             let name = name.to_ascii_lowercase();
-            principals.iter().any(|pattern| WildMatch::new(&pattern.to_ascii_lowercase()).matches(name))
+            principals.iter().any(|pattern| WildMatch::new(&pattern.to_ascii_lowercase()).matches(&name))
         };
         if !names.iter().any(is_for) {
             return Verdict::Invalid { why: format!("it was issued for {}", listed(principals)) };
@@ -222,7 +222,7 @@ impl Entry {
                 Hmac::<Sha1>::new_from_slice(salt).is_ok_and(|mac| mac.chain_update(name).verify_slice(hash).is_ok())
             }
             HostPatterns::Patterns(patterns) => {
-                let matching = |pattern: &str| glob(pattern.to_ascii_lowercase().as_bytes(), name.as_bytes());
+                let matching = |pattern: &str| WildMatch::new(&pattern.to_ascii_lowercase()).matches(name);
                 let negated = patterns.iter().filter_map(|pattern| pattern.strip_prefix('!')).any(matching);
                 !negated && patterns.iter().any(|pattern| matching(pattern))
             }
