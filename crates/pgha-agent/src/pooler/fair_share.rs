@@ -80,7 +80,7 @@ mod tests {
     fn pooler(limit: i64, roles: &[(i64, i64)]) -> Usage {
         let pool = |&(busy, waiting): &(i64, i64)| PoolStatus { busy, held: busy, waiting, ..PoolStatus::default() };
         let connections = roles.iter().map(|(busy, _)| busy).sum();
-        let databases = vec![DatabaseStatus { limit, connections, ..DatabaseStatus::default() }];
+        let databases = vec![DatabaseStatus { connections, limit, ..DatabaseStatus::default() }];
         Usage { configured: 14, databases, pools: roles.iter().map(pool).collect() }
     }
 
