@@ -63,11 +63,10 @@ pub(super) fn archive(inventory: &Inventory, problems: &mut Problems) -> Option<
 /// Gives a second host the role `archive` if one host would have the only repository. Returns warnings about the placement.
 pub(super) fn add_second_repository(
     inventory: &Inventory,
-    archive: Option<&mut Archive>,
+    backups: &mut Backups,
     hosts: &mut [Host],
     are_balancers_local: bool,
 ) -> Vec<String> {
-    let Some(Archive::Pgbackrest { backups }) = archive else { return Vec::new() };
     let section = inventory.archive.as_ref().map(Spanned::get_ref);
     if !matches!(section, Some(ArchiveSection::Pgbackrest { second_repository: Some(false), .. })) {
         add(backups, hosts, are_balancers_local);

@@ -30,7 +30,7 @@ mod values;
 mod virtual_ip;
 mod zones;
 
-use super::model::Cluster;
+use super::model::{Archive, Cluster};
 use super::problem::{Problem, Problems};
 use super::schema::Inventory;
 use super::sql_objects::add_locales;
@@ -55,7 +55,9 @@ pub(super) fn validate(inventory: &Inventory, text: &str, ssh_config: Lookup<'_>
     topology::members(inventory, &mut problems);
     let virtual_ip = virtual_ip::virtual_ip(&inventory.haproxy, &hosts, &mut remarks, &mut problems);
     let mut archive = archive::archive(inventory, &mut problems);
-    remarks.extend(archive::add_second_repository(inventory, archive.as_mut(), &mut hosts, haproxy.is_local));
+    if let Some(Archive::Pgbackrest { backups }) = &mut archive {
+        remarks.extend(archive::add_second_repository(inventory, backups, &mut hosts, haproxy.is_local));
+    }
     remarks.extend(zones::remarks(&hosts, archive.as_ref()));
     remarks.extend(delay::remarks(&hosts, archive.as_ref()));
     let clone_source = clone::source(inventory, archive.as_ref(), &hosts, &mut problems);
