@@ -17,6 +17,7 @@ use pgha_host::postmaster::Postmaster;
 use tokio::task::spawn_blocking;
 
 use super::fetch::{Fetched, fetch_from};
+use super::info::Pgbackrest;
 use super::listing;
 use super::usable::Usable;
 use crate::postgres::datadir::archive_status;
@@ -29,24 +30,50 @@ const FIRST_BACKUP: SignedDuration = SignedDuration::from_mins(5);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// For the primary. It ends early if a repository is skipped again.
+/// `spool-path`, in the data directory.
+const SPOOL: &str = "base/pgsql_tmp/pgsql_tmp.archive";
+
+/// For the primary. It succeeds only if every repository can be listed, and has received what it lacked.
 pub(crate) async fn run(config: &Config, usable: Usable<'_>) -> anyhow::Result<()> {
-    let listing = Box::pin(listing::read(config)).await?;
-    let missing: Vec<(Segment, u32)> = missing(&listing, Timestamp::now()).into_iter().collect();
-    if missing.is_empty() {
-        return Ok(());
+    let mut listing = Box::pin(listing::read(config)).await?;
+    let lacked = missing(&listing, Timestamp::now());
+    if !lacked.is_empty() {
+        tracing::info!(segments = lacked.len(), "archiving WAL again that a repository has missed");
+        archive_again(config, usable, &listing, &Vec::from_iter(lacked.clone())).await?;
+        listing = Box::pin(listing::read(config)).await?;
     }
-    tracing::info!(segments = missing.len(), "archiving WAL again that a repository has missed");
+    if let Some(error) = listing.repositories.iter().find_map(|repository| repository.error.clone()) {
+        return Err(error.into());
+    }
+    match missing(&listing, Timestamp::now()).into_keys().find(|segment| lacked.contains_key(segment)) {
+        Some(segment) => anyhow::bail!("{segment} has not arrived"),
+        None => Ok(()),
+    }
+}
+
+/// Ends early if a repository is skipped again.
+async fn archive_again(
+    config: &Config,
+    usable: Usable<'_>,
+    listing: &Listing,
+    missing: &[(Segment, u32)],
+) -> anyhow::Result<()> {
     let data_dir = &config.postgres.data_dir;
     let (wal, branch) = (data_dir.join("pg_wal"), listing.current_branch());
+    // pgBackRest does not push a file again while the spool directory has its acknowledgment.
+    let spool = data_dir.join(SPOOL).join("archive").join(Pgbackrest::of(config)?.stanza).join("out");
+    let forget = |name: &str| files::remove(&spool.join(format!("{name}.ok")));
     for (timeline, _) in branch.switches() {
-        archive_status::mark_ready(data_dir, &format!("{:08X}.history", timeline.0))?;
+        let name = format!("{:08X}.history", timeline.0);
+        forget(&name)?;
+        archive_status::mark_ready(data_dir, &name)?;
     }
     let batch = usize::try_from(BATCH_BYTES / listing.segment_size.bytes())?.max(1);
     for segments in missing.chunks(batch).take_while(|_| !usable.skips_any()) {
         let mut added = Vec::new();
         for (segment, source) in segments {
             let (name, partial) = (segment.to_string(), wal.join("pgha-backfill"));
+            forget(&name)?;
             if wal.join(&name).exists() {
                 archive_status::mark_ready(data_dir, &name)?;
             } else if fetch_from(config, Some(*source), &name, &partial).await? == Fetched::Found {

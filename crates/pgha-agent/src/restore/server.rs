@@ -120,9 +120,7 @@ pub(super) async fn start(
     ]);
     settings.extend(target(record).filter(|_| has_target));
     let settings: String = settings.iter().map(|(name, value)| format!("{name} = {}\n", line::quote(value))).collect();
-    let fetch =
-        [stop_at_gap(config, record).await?, Box::pin(fetch_script(config, record.state.tested_repository())).await?]
-            .concat();
+    let fetch = [stop_at_gap(config, record).await?, Box::pin(fetch_script(config, record)).await?].concat();
     // A user who can reach the socket can also read the data files.
     let files = [("postgresql.conf", &*settings), ("pg_hba.conf", "local all all trust\n"), ("fetch.sh", &fetch)];
     for (name, text) in files.into_iter().chain([("pg_ident.conf", ""), (FETCHED, "")]) {
@@ -197,7 +195,8 @@ async fn stop_at_gap(config: &Config, record: &Record) -> anyhow::Result<String>
 }
 
 /// Runs in the copy's data directory, with the name of a WAL file and the path to put it at.
-async fn fetch_script(config: &Config, repository: Option<u32>) -> anyhow::Result<String> {
+async fn fetch_script(config: &Config, record: &Record) -> anyhow::Result<String> {
+    let repository = record.state.tested_repository();
     let repo = repository.map(|number| format!(" --repo={number}")).unwrap_or_default();
     let (pgbackrest, root) = (Pgbackrest::of(config)?, layout::root(config));
     // The member's agent may be stopped, so the copy finds out itself which repositories are down.
@@ -205,6 +204,8 @@ async fn fetch_script(config: &Config, repository: Option<u32>) -> anyhow::Resul
     if repository.is_some() || choices.len() == 1 {
         choices.clear();
     }
+    // However slow it is, it may be the only one that reaches back far enough.
+    choices.remove(&record.state.plan.route.backup.repository);
     let usable = Usable { config: pgbackrest.config, directory: &root };
     usable.skip(&usable::find_unusable(pgbackrest, choices, None).await)?;
     let (stanza, file) = (pgbackrest.stanza, usable.current());
