@@ -59,17 +59,18 @@ impl<'a> Entry<'a> {
             return Some(bare);
         }
         if self.format == br#"parameter "%s" changed to "%s""# {
-            // Applications keep secrets in parameters of their own.
+            // Applications keep secrets in parameters of their own, and commands can have some.
             let name = self.message.split(|byte| *byte == b'"').nth(1)?;
             let instead = self.message.get(..r#"parameter "" changed"#.len() + name.len());
-            return name.contains(&b'.').then_some(Logged { instead, ..bare });
+            return (name.contains(&b'.') || name.ends_with(b"command")).then_some(Logged { instead, ..bare });
         }
         if !self.in_database {
             return None;
         }
         let is = |states: &[&str]| states.iter().any(|state| self.state.starts_with(state.as_bytes()));
         // The text of `RAISE`, or of another language or server. With `RAISE LOG`, an application means to log it.
-        let is_foreign = self.format == b"%s" && !self.is_log;
+        // The error of a parallel worker is repeated without its format; the worker has logged it too.
+        let is_foreign = matches!(self.format, b"%s" | b"") && !self.is_log;
         let details = is(&ABOUT_SERVER) && !is_foreign;
         let outermost = self.context.rsplit(|byte| *byte == b'\n').next();
         Some(Logged {

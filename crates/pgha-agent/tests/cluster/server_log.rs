@@ -7,10 +7,12 @@ use crate::world::{self, World};
 
 const SETUP: &str = "CREATE TABLE cards (number text PRIMARY KEY, pin int CHECK (pin > 0));
     INSERT INTO cards VALUES ('needle', 1), ('other', 1);
-    CREATE FUNCTION pay() RETURNS void LANGUAGE plpgsql AS $$ BEGIN EXECUTE $q$SELECT 1/0, 'needle'$q$; END $$";
+    CREATE FUNCTION pay() RETURNS void LANGUAGE plpgsql AS $$ BEGIN EXECUTE $q$SELECT 1/0, 'needle'$q$; END $$;
+    CREATE FUNCTION decline() RETURNS int PARALLEL SAFE LANGUAGE plpgsql AS $$ BEGIN RAISE 'no card %', 'needle'; END $$;
+    SELECT set_config(name, 'on', false) FROM pg_settings WHERE name IN ('force_parallel_mode', 'debug_parallel_query')";
 
 /// Each statement fails with `needle` in the client's error, and leaves this in the log.
-const FAILURES: [(&str, &str); 8] = [
+const FAILURES: [(&str, &str); 9] = [
     ("INSERT INTO cards VALUES ('needle', 1)", r#"violates unique constraint "cards_pkey""#),
     ("INSERT INTO cards VALUES ('needle2', 0)", r#"violates check constraint "cards_pin_check""#),
     ("SELECT 'needle'::int", r#"invalid input syntax for type %s: "%s" (SQLSTATE 22P02, values omitted)"#),
@@ -18,6 +20,7 @@ const FAILURES: [(&str, &str); 8] = [
     ("SELECT 1 'needle'", "SQLSTATE 42601"),
     ("DO $$ BEGIN RAISE 'no card %', 'needle'; END $$", "SQLSTATE P0001"),
     ("DO $$ BEGIN RAISE object_in_use USING MESSAGE = 'needle', HINT = 'needle'; END $$", "SQLSTATE 55006"),
+    ("SELECT decline()", "ERROR:   (SQLSTATE P0001"),
     ("SELECT pay()", "CONTEXT:  PL/pgSQL function pay() line 1 at EXECUTE"),
 ];
 
@@ -30,7 +33,7 @@ async fn the_server_log_has_data_values_only_on_request() {
     world.add("one");
     world.member("one").start();
     world.await_primary(&[], SOON).await;
-    let parameters = json!({"app.key": "needle", "log_lock_waits": true, "deadlock_timeout": "50ms"});
+    let parameters = json!({"app.key": "needle", "ssl_passphrase_command": "echo needle", "log_lock_waits": true, "deadlock_timeout": "50ms"});
     world.configure("one", json!({"postgresql": {"parameters": parameters}})).await;
     await_answer(&mut world, "one", "SHOW deadlock_timeout", "50ms").await;
     let file = world.member("one").dir.join("state/postgres.log");
