@@ -111,6 +111,10 @@ pub(crate) struct Cli {
     #[arg(long)]
     pub(crate) take_over_repository: bool,
 
+    /// Take a repository out of use even if no other one can restore a part of the recovery window
+    #[arg(long)]
+    pub(crate) abandon_backups: bool,
+
     /// Make this primary site forget the other site, which is destroyed or permanently lost
     #[arg(long)]
     pub(crate) unpair: bool,

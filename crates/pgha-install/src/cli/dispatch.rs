@@ -56,10 +56,11 @@ fn options(cli: &Cli) -> Options {
         applies_inventory: !matches!(cli.verb_name(), "restart" | "reboot" | "upgrade" | "destroy"),
         rolls_back: cli.rollback,
         recreates: cli.recreate,
-        keeps_backups: matches!(
-            cli.verb,
-            Some(Verb::Remove { abandon_backups: false, .. } | Verb::Replace { abandon_backups: false, .. })
-        ),
+        keeps_backups: match cli.verb {
+            None => !cli.abandon_backups,
+            Some(Verb::Remove { abandon_backups, .. } | Verb::Replace { abandon_backups, .. }) => !abandon_backups,
+            Some(_) => false,
+        },
         json: cli.json,
         accept_host_key: cli.accept_host_key,
         sudo_password_file: cli.sudo_password_file.clone(),

@@ -1,4 +1,4 @@
-//! Keeps `remove` and `replace` from shortening the recovery window.
+//! Keeps a run from shortening the recovery window.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
