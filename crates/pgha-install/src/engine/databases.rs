@@ -6,6 +6,7 @@ use crate::engine::plan::SqlObject;
 use crate::engine::pooler_lookup::update_pooler_lookup;
 use crate::engine::sql_objects::SqlObjects;
 use crate::host::catalog;
+use crate::host::facts::Facts;
 use crate::host::manifest::SQL_OBJECTS;
 use crate::host::remote::Remote;
 use crate::host::sql::Psql;
@@ -44,8 +45,11 @@ async fn apply_objects(run: &Run<'_>, objects: &SqlObjects<'_>) -> Result<(), Fa
     }
     run.stage("roles and databases");
     Box::pin(require_undropped(run, objects.remote)).await?;
-    let is_confirmed =
-        |change: &SqlChange| change.danger.is_none() || planned.iter().any(|it| it.danger == change.danger);
+    // A new clone has no clients yet, and its plan could not know its catalog.
+    let is_new_clone = run.blueprint.cluster.clone_source.is_some() && !run.facts.values().any(Facts::is_in_use);
+    let is_confirmed = |change: &SqlChange| {
+        is_new_clone || change.danger.is_none() || planned.iter().any(|it| it.danger == change.danger)
+    };
     let apply = async |change: &SqlChange| {
         run.check_interrupt(objects.remote, &change.summary)?;
         run.timed_step(objects.remote, &change.summary, objects.apply(change)).await

@@ -97,13 +97,13 @@ fn declared_roles(cluster: &Cluster) -> BTreeSet<String> {
     roles.chain(cluster.undeclared_owners().into_iter().map(str::to_owned)).collect()
 }
 
-/// The same of the primary, if one answers.
+/// The same of the leader, if one answers.
 fn existing_roles(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Option<BTreeSet<String>> {
-    let primary = all.values().find(|facts| facts.is_primary() && !facts.roles.is_empty())?;
+    let leader = all.values().find(|facts| facts.is_leader() && !facts.roles.is_empty())?;
     let replication = cluster.logins.replication_user.as_deref().unwrap_or(REPLICATION_USER);
     let is_own =
         |role: &str| [REPLICATION_USER, replication, REWIND_USER].contains(&role) || role.starts_with(POOLER_ROLE);
-    Some(primary.password_roles.iter().filter(|role| !is_own(role)).cloned().collect())
+    Some(leader.password_roles.iter().filter(|role| !is_own(role)).cloned().collect())
 }
 
 fn installed(facts: &Facts) -> Option<&str> {

@@ -218,7 +218,7 @@ impl Catalog {
             ("VALID UNTIL", (row.expires && role.has_managed_password(names)).then(|| alter("VALID UNTIL 'infinity'"))),
             ("CONNECTION LIMIT", (is_exclusive && row.limited).then(|| alter("CONNECTION LIMIT -1"))),
             ("settings", (is_exclusive && !has_own_settings).then(|| reset.collect::<String>() + &defaults)),
-            ("CONNECT privilege", ((role == Role::Rewind || !defaults.is_empty()) && !row.connects).then_some(connect)),
+            ("CONNECT privilege", (is_exclusive && !row.connects).then_some(connect)),
             ("EXECUTE privileges", (role == Role::Rewind && !row.executes).then_some(execute)),
             ("SET privilege", (role == Role::Rewind && !row.skips_triggers).then_some(set)),
         ];
