@@ -7,9 +7,11 @@ use std::ops::Range;
 use toml_parser::Source;
 use toml_parser::lexer::TokenKind;
 
+const FENCE: &str = "a Markdown code fence: delete the fence lines, and any text around them";
+
 /// How a line that is not TOML can start.
 const LINES: [(&str, &str); 4] = [
-    ("```", "a Markdown code fence: delete the fence lines, and any text around them"),
+    ("```", FENCE),
     ("<", "HTML or other markup: use the raw file"),
     ("{\\rtf", "Rich Text Format: save it as plain text"),
     ("%PDF", "a PDF document: use the original text file"),
@@ -26,7 +28,9 @@ pub(crate) fn syntax_cause(text: &str, span: &Range<usize>) -> Option<String> {
     let start = text[..text.floor_char_boundary(span.start)].rfind('\n').map_or(first, |at| at + 1);
     let line = text.get(start..text.ceil_char_boundary(span.end + 1))?;
     let kind = LINES.iter().find(|(prefix, _)| text[start..].trim_start().starts_with(prefix));
-    kind.map(|(_, cause)| (*cause).to_owned()).or_else(|| unexpected_character(line))
+    let is_before_fence = text[start..].contains("\n```");
+    let cause = kind.map(|(_, cause)| (*cause).to_owned()).or_else(|| unexpected_character(line));
+    cause.or_else(|| is_before_fence.then(|| FENCE.to_owned()))
 }
 
 /// The first character of `text` that is invisible or only resembles ASCII, with its remedy.
@@ -96,6 +100,7 @@ mod tests {
             (format!("{VALID}\u{1a}"), 8, "a control character (U+001A)"),
             (VALID.chars().flat_map(|it| [it, '\0']).collect(), 1, "a NUL character (U+0000): save the file as UTF-8"),
             (format!("```toml\n{VALID}```\n"), 1, "a Markdown code fence"),
+            (format!("Here is the file:\n\n```toml\n{VALID}```\n"), 1, "a Markdown code fence"),
             (format!("<!DOCTYPE html>\n<pre>{VALID}</pre>\n"), 1, "HTML"),
             (format!("{{\\rtf1\\ansi\n{VALID}}}"), 1, "Rich Text Format"),
             ("%PDF-1.4\n1 0 obj\n".to_owned(), 1, "a PDF document"),
