@@ -9,11 +9,12 @@ use tokio::runtime::Handle;
 
 use super::context::Context;
 use super::error::CommandError;
+use crate::atomic_file;
 use crate::host::remote::Remote;
 use crate::inventory::Source;
 use crate::inventory::backups::CaFile;
 use crate::inventory::model::Cluster;
-use crate::{atomic_file, source};
+use crate::source;
 
 /// Leaves the CA unset if it cannot be read, so that a lost source blocks no command after the cutover.
 pub(super) fn attach(context: &Context, cluster: &mut Cluster) -> Result<(), CommandError> {
