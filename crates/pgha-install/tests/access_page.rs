@@ -16,6 +16,7 @@ hosts = [
     { name = "balancer", address = "192.0.2.3", roles = ["haproxy"] },
     { name = "archive", address = "192.0.2.4", roles = ["archive"] },
 ]
+archive = { kind = "pgbackrest", second_repository = false }
 [postgres]
 clients = ["10.1.0.0/16"]
 superuser = ["10.2.0.0/16"]

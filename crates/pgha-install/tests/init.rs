@@ -33,17 +33,17 @@ fn addresses(count: usize) -> String {
 #[test]
 fn each_number_of_hosts_has_its_layout_and_warnings() {
     for (layout, warnings) in [
-        ("db1:pzha", 2),
-        ("db1:ph db2:pzha", 2),
-        ("db1:pzh db2:pzh db3:pzha", 1),
-        ("db1:pzh db2:pzh db3:pzh backup1:a", 0),
-        ("db1:pz db2:pz db3:pz lb1:h lb2:ha", 0),
-        ("db1:pz db2:pz db3:pz lb1:h lb2:h backup1:a", 0),
-        ("db1:pz db2:pz db3:pz db4:p lb1:h lb2:h backup1:a", 0),
-        ("db1:pz db2:pz db3:pz db4:pz db5:pz db6:p lb1:h lb2:h backup1:a", 0),
-        ("db1:p db2:pza app1:h", 2),
-        ("db1:pz db2:pz db3:pza app1:h app2:h", 1),
-        ("db1:pz db2:pz db3:pz db4:p backup1:a app1:h", 0),
+        ("db1:pzha", 1),
+        ("db1:pha db2:pzha", 1),
+        ("db1:pzh db2:pzha db3:pzha", 0),
+        ("db1:pzh db2:pzh db3:pzha backup1:a", 0),
+        ("db1:pz db2:pz db3:pz lb1:ha lb2:ha", 0),
+        ("db1:pz db2:pz db3:pz lb1:h lb2:ha backup1:a", 0),
+        ("db1:pz db2:pz db3:pz db4:p lb1:h lb2:ha backup1:a", 0),
+        ("db1:pz db2:pz db3:pz db4:pz db5:pz db6:p lb1:h lb2:ha backup1:a", 0),
+        ("db1:pa db2:pza app1:h", 1),
+        ("db1:pz db2:pza db3:pza app1:h app2:h", 0),
+        ("db1:pz db2:pz db3:pz db4:pa backup1:a app1:h", 0),
     ] {
         let applications = layout.matches("app").count();
         let path = match applications {

@@ -277,7 +277,8 @@ mod tests {
 
     #[test]
     fn pooled_clients_stay_connected_unless_their_role_is_selected() {
-        let hosts = "{ name = 'a', roles = ['haproxy'] }, { name = 'b', roles = ['postgres', 'zookeeper', 'archive'] }";
+        let hosts = "{ name = 'a', roles = ['haproxy'] }, { name = 'b', roles = ['postgres', 'zookeeper', 'archive'] }, \
+                     { name = 'c', roles = ['archive'] }";
         let cluster = crate::inventory::parse("t", &format!("hosts = [{hosts}]\n[pooler]")).unwrap();
         let planned = |kind, roles: &[Role]| {
             let maintenance = Maintenance { kind, hosts: vec!["a".to_owned()], roles: roles.iter().copied().collect() };

@@ -43,7 +43,7 @@ fn labels(cluster: &Cluster<'_>, repository: u8) -> Result<Vec<String>> {
             Ok(if jobs.contains("pgha-backup") { Err(jobs) } else { Ok(()) })
         })?;
     }
-    let text = cluster.host("db3")?.run(&format!("{PGBACKREST} --repo={repository} --output=json info"))?;
+    let text = cluster.host("db1")?.run(&format!("{PGBACKREST} --repo={repository} --output=json info"))?;
     let info: Value = serde_json::from_str(&text)?;
     let backups = info[0]["backup"].as_array().filter(|it| !it.is_empty());
     let backups = backups.with_context(|| format!("no backups in repo{repository}: {text}"))?;
@@ -52,7 +52,7 @@ fn labels(cluster: &Cluster<'_>, repository: u8) -> Result<Vec<String>> {
 
 fn await_segment(cluster: &Cluster<'_>, repository: u8, segment: &str) -> Result<()> {
     let fetch = format!("{PGBACKREST} --repo={repository} archive-get {segment} /tmp/fetched && rm /tmp/fetched");
-    let host = cluster.host("db3")?;
+    let host = cluster.host("db1")?;
     Ok(until(&format!("{segment} in repo{repository}"), LIMIT, || {
         let output = host.exec(&fetch)?;
         Ok(if output.success() { Ok(()) } else { Err(output.stdout + &output.stderr) })
@@ -77,48 +77,52 @@ fn safety_backups(site: &Site<'_>) -> Result<String> {
     Ok("nothing has expired in either repository".to_owned())
 }
 
-/// db2 is the primary and has repo1.
+/// The lost host is also the primary.
 fn lost_archive_host(site: &Site<'_>) -> Result<String> {
     let cluster = &scene::cluster(site)?;
-    let (kept, backups) = (labels(cluster, 1)?, labels(cluster, 3)?.len());
-    let (db2, db3) = (cluster.host("db2")?, cluster.host("db3")?);
-    if cluster.await_complete(LIMIT)?.primary != "db2" {
-        db3.run("pghactl switchover --yes --candidate db2")?;
-        cluster.await_complete(LIMIT)?;
+    let db1 = cluster.host("db1")?;
+    if cluster.await_complete(LIMIT)?.primary == "db1" {
+        db1.run("pghactl switchover --yes")?;
     }
+    let name = cluster.await_complete(LIMIT)?.primary;
+    let (lost, other) = if name == "db2" { (1, 3) } else { (3, 1) };
+    let (host, kept, backups) = (cluster.host(&name)?, labels(cluster, lost)?, labels(cluster, other)?.len());
     // pgBackRest records the end of a backup to the second.
     cluster.write("CREATE TABLE ledger AS SELECT generate_series(1, 1000) AS id; SELECT pg_sleep(1)")?;
     let time = value(cluster, "SELECT clock_timestamp()::text")?;
     cluster.write("DELETE FROM ledger")?;
 
-    db2.power_off()?;
-    let without_db2 = || {
-        cluster.await_successor("db2", LIMIT)?;
+    host.power_off()?;
+    let meanwhile = || {
+        cluster.await_successor(&name, LIMIT)?;
         until("a write", LIMIT, || Ok(write_segment(cluster).map_err(|error| error.to_string())))?;
         archived(cluster)?;
         let begun = Instant::now();
         let segments = (0..5).map(|_| write_segment(cluster)).collect::<Result<Vec<_>>>()?;
         archived(cluster)?;
         let elapsed = begun.elapsed();
-        ensure!(elapsed < Duration::from_secs(12), "five segments took {elapsed:?}, as if repo1 were awaited");
+        ensure!(elapsed < Duration::from_secs(12), "five segments took {elapsed:?}, as if repo{lost} were awaited");
 
-        let backup = db3.exec("pghactl backup 2>&1")?;
-        ensure!(!backup.success() && backup.stdout.contains("repo3: backup "), "{}", backup.stdout);
+        let backup = db1.exec("pghactl backup 2>&1")?;
+        ensure!(!backup.success() && backup.stdout.contains(&format!("repo{other}: backup ")), "{}", backup.stdout);
         let options = ["--time", &time, "--database", "postgres", "--table", "public.ledger", "--replace"];
-        expect(&site.order("restore", &options)?, 0, &["repo3"])?;
+        expect(&site.order("restore", &options)?, 0, &[&format!("repo{other}")])?;
         let rows = value(cluster, "SELECT count(*)::text FROM ledger")?;
         ensure!(rows == "1000", "the restored table has {rows} rows");
         anyhow::Ok((segments, elapsed))
     };
-    let outcome = without_db2();
-    db2.power_on()?;
+    let outcome = meanwhile();
+    host.power_on()?;
     let (segments, elapsed) = outcome?;
 
     cluster.await_complete(LIMIT)?;
-    segments.iter().try_for_each(|segment| await_segment(cluster, 1, segment))?;
-    ensure!(labels(cluster, 1)?.starts_with(&kept) && labels(cluster, 3)?.len() > backups, "a backup is missing");
+    segments.iter().try_for_each(|segment| await_segment(cluster, lost, segment))?;
+    ensure!(
+        labels(cluster, lost)?.starts_with(&kept) && labels(cluster, other)?.len() > backups,
+        "a backup is missing"
+    );
     cluster.write("DROP TABLE ledger")?;
-    Ok(format!("five segments in {elapsed:.1?} without repo1, which has them now"))
+    Ok(format!("five segments in {elapsed:.1?} without repo{lost}, which has them now"))
 }
 
 /// db3 is the only archive host of the inventory, as in one of an earlier `init`, so db1 gets a new repository.
