@@ -70,25 +70,29 @@ pub(super) async fn watch(
     }
 }
 
-/// Runs the backfill on the primary once no repository is skipped any more. The former primary may have skipped one, too.
+/// Runs the backfill on the primary once no repository is skipped any more. The former primary may have skipped one, too,
+/// and a new configuration may bring one back.
 pub(super) async fn catch_up(context: &Context, mut scope: watch::Receiver<CheckScope>) {
     let Some(usable) = Usable::of(&context.config) else { return };
     while scope.wait_for(|scope| *scope != CheckScope::None).await.is_ok() {
-        let mut is_due = true;
+        let (mut due, mut configured) = (None::<Instant>, None);
         let term = async {
             loop {
                 tokio::time::sleep(BACKFILL_INTERVAL).await;
                 if usable.skips_any() || context.conf.is_archive_suspended() {
                     continue;
                 }
-                is_due |= usable.take_record();
-                if std::mem::take(&mut is_due)
+                let written = Some(usable.config.metadata().and_then(|file| file.modified()).ok());
+                let is_new = std::mem::replace(&mut configured, written) != written;
+                if usable.take_record() || is_new {
+                    due = Some(Instant::now());
+                }
+                if due.take_if(|due| *due <= Instant::now()).is_some()
                     && usable::configured(usable.config).len() > 1
                     && let Err(error) = Box::pin(backfill::run(&context.config, usable)).await
                 {
                     tracing::warn!("cannot give a repository the WAL that it has missed: {error:#}");
-                    is_due = true;
-                    tokio::time::sleep(PAUSE).await;
+                    due = Some(Instant::now() + PAUSE);
                 }
             }
         };
