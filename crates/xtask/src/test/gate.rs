@@ -53,6 +53,7 @@ const AGENT_TESTS: &[&str] = &[
     "records::where_all_records_are_lost_only_the_last_primary_leads_again_by_itself",
     "rejoin::recycled_segments_need_no_space_in_the_quarantine",
     "restore::a_new_cluster_is_restored_from_the_repository",
+    "server_log::the_server_log_has_data_values_only_on_request",
     "settings::a_typing_error_is_refused_by_name_and_a_unit_is_taken",
     "settings::postgres_and_the_catalog_agree",
     "sites::a_site_switchover_loses_nothing_and_needs_no_rewind",
