@@ -106,7 +106,8 @@ fn lost_archive_host(site: &Site<'_>) -> Result<String> {
         let backup = db1.exec("pghactl backup 2>&1")?;
         ensure!(!backup.success() && backup.stdout.contains(&format!("repo{other}: backup ")), "{}", backup.stdout);
         let options = ["--time", &time, "--database", "postgres", "--table", "public.ledger", "--replace"];
-        expect(&site.order("restore", &options)?, 0, &[&format!("repo{other}")])?;
+        // The status says that a host was unreachable.
+        expect(&site.order("restore", &options)?, 4, &[&format!("repo{other}")])?;
         let rows = value(cluster, "SELECT count(*)::text FROM ledger")?;
         ensure!(rows == "1000", "the restored table has {rows} rows");
         anyhow::Ok((segments, elapsed))
