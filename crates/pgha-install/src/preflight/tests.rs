@@ -404,7 +404,7 @@ fn sources_are_queried_only_if_the_lists_leave_doubt() {
     assert!(!is_queried("", &complete) && !is_queried("", &offering("pgbackrest", "2.45-1")));
     assert!(is_queried("[cluster]\npostgres = 17", &offering("pgbackrest", "2.45-1")));
 
-    let blueprint = with_sections("[postgres.repository]");
+    let blueprint = with_sections("[postgres.repository]\n[archive]\nkind = 'pgbackrest'\nsecond_repository = false");
     let query = source_query(&blueprint, &blueprint.cluster.hosts[0], &complete).unwrap();
     assert!(query.source.contains("URIs: https://apt.postgresql.org/pub/repos/apt\nSuites: bookworm-pgdg\n"));
     assert!(source_query(&blueprint, &blueprint.cluster.hosts[1], &complete).is_none(), "a balancer");

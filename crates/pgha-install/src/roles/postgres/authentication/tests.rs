@@ -164,7 +164,7 @@ fn certificate_rules_admit_neither_own_roles_nor_own_certificates() {
     assert_eq!(
         rules(&node.blueprint(&format!("client_ca = 'clients.crt'\n{hba}"))),
         [
-            r#"hostssl "a b",all "db","pgha-agent","pgha_rewind","postgres","replicator" 10.0.0.0 255.0.0.0 reject"#,
+            r#"hostssl "a b",all "db","lb","pgha-agent","pgha_rewind","postgres","replicator" 10.0.0.0 255.0.0.0 reject"#,
             r#"hostssl "a b",all +apps 10.0.0.0 255.0.0.0 cert"#,
             "hostssl all ada all cert"
         ]
