@@ -352,6 +352,8 @@ pub enum Mutant {
     KeepSiteSlot,
     /// The standby leader records only the source's first history.
     IgnoreSourceFailover,
+    /// After the loss of `status`, a standby leader with an unfinished rewind waits to learn where its WAL ends.
+    AwaitLostStatus,
     /// A member without data may begin an adopted cluster.
     BootstrapEmptyMember,
     /// The expected system identifier is ignored.
@@ -446,6 +448,7 @@ impl Mutant {
             | Self::RejoinUnasked
             | Self::FollowRestoredSource
             | Self::KeepSiteSlot
+            | Self::AwaitLostStatus
             | Self::IgnoreSourceFailover => SITE_SEEDS,
             Self::BootstrapEmptyMember
             | Self::AdoptAnyData

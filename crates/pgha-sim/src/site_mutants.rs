@@ -72,6 +72,9 @@ impl Mutant {
                 (Self::IgnoreSourceFailover, Action::Write(Write::AdoptHistory { .. })) => {
                     return cluster.history.newest.is_none();
                 }
+                (Self::AwaitLostStatus, Action::Write(Write::AdoptHistory { .. })) => {
+                    return cluster.status.timeline.is_some() || !turn.observation.data_dir_history.rewind_unfinished;
+                }
                 _ => {}
             }
             true

@@ -58,6 +58,10 @@ pub(super) fn update(memory: &mut Memory, settings: &Settings, obs: &Observation
     });
 }
 
+/// How often a copy of slots that has failed before its restart is repeated after the mere backoff, which adds up to 63 heartbeats.
+/// A new clone lacks a slot's WAL until the consumer has passed the next `xl_running_xacts` record.
+const EARLY_SLOT_COPIES: u32 = 6;
+
 /// Records the end of a job, or a crash of Postgres.
 fn ended(memory: &mut Memory, settings: &Settings, obs: &Observation) {
     if let Some(ended) = &obs.ended {
@@ -76,7 +80,13 @@ fn ended(memory: &mut Memory, settings: &Settings, obs: &Observation) {
                     memory.slot_copies.clear();
                 }
             }
-            Outcome::Failed(failure) => failed(memory, settings, obs.now, ended.kind, failure),
+            Outcome::Failed(failure) => {
+                failed(memory, settings, obs.now, ended.kind, failure);
+                let is_early = memory.backoff.as_ref().is_some_and(|backoff| backoff.failures <= EARLY_SLOT_COPIES);
+                if ended.kind == JobKind::CopySlots && obs.postgres.standby().is_some() && is_early {
+                    memory.slot_copies.values_mut().for_each(|copying| copying.ordered = None);
+                }
+            }
             // Nothing has failed, so the operator may try again at once.
             Outcome::Canceled(_) => {}
         }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::handover;
 use crate::{
     decide::{
         action::{Action, Write},
@@ -46,8 +47,15 @@ fn adopts_history(view: &View<'_>, cluster: &Cluster) -> bool {
     let (Ok(primary), Some(site)) = (source::offered(view, cluster), cluster.site.as_ref()) else { return false };
     let knows_end = match view.obs.postgres.standby() {
         Some(standby) => standby.complete,
-        None => cluster.status.timeline.is_some() || view.obs.postgres == Postgres::NoData,
+        None => cluster.status.timeline.is_some() || has_no_end(view, cluster),
     };
     let is_harmless = || knows_end && source::divergence(view, cluster, primary).is_none();
     site.mode == Mode::Standby && (site.rejoin || source::accepted(view, cluster).is_none() && is_harmless())
+}
+
+/// Whether this member's data cannot start without the source, and no other member can tell where this site's WAL ends.
+fn has_no_end(view: &View<'_>, cluster: &Cluster) -> bool {
+    let needs_source = matches!(view.obs.postgres, Postgres::NoData | Postgres::Unusable(_))
+        || view.obs.data_dir_history.rewind_unfinished;
+    needs_source && handover::successors(view, cluster).next().is_none()
 }

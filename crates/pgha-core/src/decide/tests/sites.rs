@@ -285,6 +285,28 @@ fn discarding_more_than_32_mb_or_any_wal_after_a_restore_needs_a_rejoin() {
 }
 
 #[test]
+fn a_leader_that_cannot_start_follows_the_source_without_status_unless_another_member_runs() {
+    for (postgres, rewind_unfinished) in [
+        (Postgres::NoData, false),
+        (Postgres::Unusable("no control file".to_owned()), false),
+        (stopped(ControlState::ShutDownInRecovery), true),
+    ] {
+        for has_successor in [false, true] {
+            let mut site = Site::following(1000);
+            (site.obs.postgres, site.obs.data_dir_history.rewind_unfinished) = (postgres.clone(), rewind_unfinished);
+            (site.cluster.status.optime, site.cluster.status.timeline) = (Lsn::INVALID, None);
+            let peer = Member { is_running: has_successor, can_lead: true, ..Member::default() };
+            site.cluster.members.insert(name("peer"), peer);
+            let source = site.other.primary.as_mut().unwrap();
+            source.timeline = Timeline(3);
+            source.history.0.push(Switch { parent: Timeline(1), switched_at: Lsn(1000), reason: String::new() });
+            let decision = site.after(0);
+            assert_eq!(does(&decision, "AdoptHistory"), !has_successor, "{postgres:?}: {:?}", words(&decision));
+        }
+    }
+}
+
+#[test]
 fn a_stall_with_an_external_source_causes_one_restart_and_only_reinit_reclones() {
     // The jobs that follow each stop.
     let escalate = |site: &mut Site| {

@@ -116,6 +116,22 @@ fn logical_slots_are_copied_once_and_not_again_at_once() {
 }
 
 #[test]
+fn a_copy_that_failed_without_a_restart_is_repeated_for_a_minute() {
+    let settings = Settings { stall_timeout: Millis::from_secs(300), ..settings() };
+    let (mut obs, mut memory, mut attempts) =
+        (observe(with_permanent_slots(), standby()), Memory::default(), Vec::new());
+    for second in 0..300 {
+        obs.now = NOW + Millis::from_secs(second);
+        let decision = decide(&settings, &memory, &obs);
+        let copies = decision.reason.code() == "copying_slots";
+        attempts.extend(copies.then_some(second));
+        obs.ended = copies.then(|| EndedJob { kind: JobKind::CopySlots, outcome: failure(Class::Other) });
+        memory = decision.memory;
+    }
+    assert_eq!(attempts, [0, 2, 5, 10, 19, 36, 69]);
+}
+
+#[test]
 fn logical_slots_are_copied_again_at_once_after_a_rewind_or_clone() {
     let mut obs = observe(with_permanent_slots(), standby());
     let copied = decide(&settings(), &Memory::default(), &obs).memory;
