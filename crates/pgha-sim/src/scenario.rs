@@ -107,8 +107,6 @@ pub struct Scenario {
     pub has_fit_successor: bool,
     /// Its only faults are those of `closed`.
     pub has_only_closed_standbys: bool,
-    /// This member's agent neither freezes its primary nor waits for a frozen one, like those of earlier releases.
-    pub released_agent: Option<usize>,
     /// Everything that will happen.
     pub faults: Vec<Planned>,
 }
@@ -253,16 +251,7 @@ impl Scenario {
         faults.extend(self.faults.iter().filter(|it| keeps_faults && upgrades::allows(it.fault)));
         faults.sort_by_key(|planned| planned.at);
         self.settings.slots.clear();
-        Self {
-            has_pooler: rng.bool(),
-            spare: None,
-            one_link: false,
-            calm: false,
-            focus: None,
-            released_agent: None,
-            faults,
-            ..self
-        }
+        Self { has_pooler: rng.bool(), spare: None, one_link: false, calm: false, focus: None, faults, ..self }
     }
 
     fn with_adoption(self) -> Self {
@@ -281,7 +270,6 @@ impl Scenario {
             calm: false,
             focus: None,
             late_effects: false,
-            released_agent: None,
             ..self
         }
     }
@@ -328,7 +316,6 @@ impl Scenario {
             focus: None,
             late_effects: self.late_effects && kind != Sites::Switchovers,
             slots_overflow: false,
-            released_agent: None,
             ..self
         }
     }
@@ -404,7 +391,7 @@ impl Scenario {
         let timing = plain.timing.with_failover_delay(if has_delay { TOLERATED_DISTURBANCE } else { Millis(0) });
         // A single server makes its host a quorum, to which all others look lost.
         let servers = plain.servers.max(3);
-        Self { timing, servers, rides_out: true, released_agent: None, settings, faults, ..plain }
+        Self { timing, servers, rides_out: true, settings, faults, ..plain }
     }
 
     /// The standbys wait longer than their WAL receivers do, and the primary returns just after they have given up on it.
@@ -716,7 +703,6 @@ impl Scenario {
             rides_out: false,
             has_fit_successor: false,
             has_only_closed_standbys: false,
-            released_agent: (seed % 5 == 3).then(|| fastrand::Rng::with_seed(!seed).usize(..members)),
             faults,
         }
     }

@@ -140,9 +140,6 @@ impl World {
         let asker = self.names[who.host].clone();
         let at = &mut self.hosts[peer];
         let Some(agent) = at.agent.as_deref_mut().filter(|_| at.on) else { return };
-        if frozen && self.scenario.released_agent == Some(peer) {
-            return;
-        }
         let allowed = if frozen { agent.promises.may_thaw() } else { Ok(()) };
         let Ok(promise) = allowed.and_then(|()| agent.promises.offer(asker, epoch, now, length)) else {
             self.reached.mark("promise refused");

@@ -50,7 +50,7 @@ impl World {
             failover_priority: if self.scenario.preferred == Some(member) { 2 } else { 1 },
             // Like the agent's five minutes, it exceeds the failover delay.
             stall_timeout: Millis::from_secs(20) + self.timing.failover_delay,
-            freeze_limit: self.freeze_limit(host),
+            freeze_limit: FREEZE_LIMIT,
             torn_tail_bytes: 0,
             paired: self.other.is_some() && self.scenario.adoption.is_none(),
             adoption: self.adoption_settings(),
@@ -130,10 +130,6 @@ impl World {
         let delay = self.between(5, 60);
         self.later(delay, Event::Search(who));
         self.later(delay, Event::Wake(who));
-    }
-
-    fn freeze_limit(&self, host: usize) -> Millis {
-        if self.scenario.released_agent == Some(host) { Millis(0) } else { FREEZE_LIMIT }
     }
 
     /// The timings that decisions are made with. A mutant has others than the world.
@@ -513,7 +509,7 @@ impl World {
     /// Writes the lease file.
     fn record(&mut self, host: usize, lease: Lease) {
         let fence_at = lease.fence_at(&self.timing_of_agents());
-        let kill_at = fence_at + self.freeze_limit(host);
+        let kill_at = fence_at + FREEZE_LIMIT;
         let at = &mut self.hosts[host];
         let electorate =
             at.agent.as_ref().map(|agent| agent.member.memory().leading.electorate.clone()).unwrap_or_default();

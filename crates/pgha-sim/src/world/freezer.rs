@@ -12,7 +12,7 @@ pub(super) const INDEFINITELY: Time = Time(u64::MAX);
 
 impl World {
     pub(crate) fn freezer(&self, host: usize) -> Freezer {
-        match self.hosts[host].pg.server.as_ref().filter(|_| self.scenario.released_agent != Some(host)) {
+        match &self.hosts[host].pg.server {
             Some(server) if server.frozen.is_some() => Freezer::Frozen,
             Some(_) => Freezer::Ready,
             None => Freezer::Unavailable,
