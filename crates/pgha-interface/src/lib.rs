@@ -1,7 +1,7 @@
-//! Test support for the compatibility promise: whatever a release offered works in every later one.
+//! Guards the names that a release has offered against accidents: a removal needs a changelog entry.
 //!
 //! `released/` holds one sorted list per kind of name. Each list has one test, named `released_*`, which derives the current
-//! entries from the code and passes them to [`check`]. To add new entries: `PGHA_BLESS=1 cargo test --workspace released_`.
+//! entries from the code and passes them to [`check`]. To update the lists: `PGHA_BLESS=1 cargo test --workspace released_`.
 
 #![expect(clippy::missing_panics_doc, reason = "only tests call this crate, and a panic is how they fail")]
 
