@@ -2,12 +2,12 @@
 
 local INTERVAL = 50 -- ms
 local CONNECT_TIMEOUT = 1 -- s
--- How long sessions wait for a server that may come back. The configuration of an earlier release does not set it.
-local OUTAGE_LIMIT = tonumber(os.getenv("PGHA_OUTAGE_LIMIT") or 80) -- s
+-- How long sessions wait for a server that may come back.
+local OUTAGE_LIMIT = tonumber(os.getenv("PGHA_OUTAGE_LIMIT")) -- s
 -- The same for pooled connections to a standby, if another member can serve their clients.
 local LOST_STANDBY_LIMIT = tonumber(os.getenv("PGHA_LOST_STANDBY_LIMIT") or OUTAGE_LIMIT) -- s
 -- The longest that HAProxy tries one connection to a server, with a margin.
-local ATTEMPT = tonumber(os.getenv("PGHA_TIMEOUT_CONNECT_MS") or 250) / 1000 + 0.05 -- s
+local ATTEMPT = tonumber(os.getenv("PGHA_TIMEOUT_CONNECT_MS")) / 1000 + 0.05 -- s
 -- The port of `listen current_primary`.
 local RELAY_PORT = 18008
 local AGENT_PORT = 8008
@@ -21,7 +21,7 @@ local ADMISSION = 5 -- s
 -- Check results with which an agent denies being the primary: 503 and 404.
 local REFUSALS = { L7STS = true, L7OKC = true }
 
--- During an upgrade, this script can meet a configuration that lacks some backends. HAProxy 3.0 rejects nil as an index.
+-- Without a pooler, some backends are missing. HAProxy 3.0 rejects nil as an index.
 local function servers_of(backend)
     return (backend and core.backends[backend] or {}).servers or {}
 end

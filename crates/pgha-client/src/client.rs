@@ -209,12 +209,9 @@ impl Client {
         self.read("/pgha/discarded", DiscardedList::parse).await
     }
 
-    /// `GET /pgha/unanalyzed`: quarantined WAL that has no list of transactions. Empty if the agent predates the route.
+    /// `GET /pgha/unanalyzed`: quarantined WAL that has no list of transactions.
     pub async fn unanalyzed(&self) -> Result<UnanalyzedList, ClientError> {
-        match self.read("/pgha/unanalyzed", UnanalyzedList::parse).await {
-            Err(ClientError::Status { status: 404, .. }) => Ok(UnanalyzedList::default()),
-            answer => answer,
-        }
+        self.read("/pgha/unanalyzed", UnanalyzedList::parse).await
     }
 
     /// `POST /pgha/backup`: asks the archive host for a backup, without waiting for it.
@@ -370,14 +367,7 @@ impl Client {
     pub async fn restart(&self, body: &RestartBody) -> Result<Answer, ClientError> {
         let requested = body.timeout.map_or(Duration::ZERO, pgha_core::types::time::Millis::duration);
         let within = self.deadlines.complete.max(requested + self.deadlines.change);
-        match self.post_while_alive("/restart", body.render(), within).await {
-            // Earlier agents reject the key. They drain no pooler, so each of their restarts is a forced one.
-            Err(ClientError::Status { status: 400, text, .. }) if body.force && text.contains("`force`") => {
-                let body = RestartBody { force: false, ..body.clone() };
-                self.post_while_alive("/restart", body.render(), within).await
-            }
-            answer => answer,
-        }
+        self.post_while_alive("/restart", body.render(), within).await
     }
 
     /// `DELETE /restart`: cancels the scheduled restart.

@@ -23,14 +23,8 @@ impl TlsError {
     }
 }
 
-/// TLS settings for connections to agents.
-#[derive(Debug, Clone)]
-pub struct Encryption {
-    /// The trusted CAs and the client certificate.
-    pub config: Arc<ClientConfig>,
-    /// If false, falls back to plaintext for an agent without TLS, which may get its certificate later.
-    pub required: bool,
-}
+/// The trusted CAs and the client certificate for connections to agents.
+pub type Encryption = Arc<ClientConfig>;
 
 /// A configuration that trusts the CAs in `ca_file`. `own` is the client certificate and its key.
 pub fn client(ca_file: &Path, own: Option<(&Path, &Path)>) -> Result<ClientConfig, TlsError> {

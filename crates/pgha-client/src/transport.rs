@@ -34,19 +34,12 @@ pub(crate) async fn connect(
         let resolved = lookup_host((address.host.as_str(), address.port)).await;
         let found: Vec<_> =
             resolved.map_err(|source| ClientError::Resolve { address: address.text.clone(), source })?.collect();
-        let connect = || async {
-            let connected = TcpStream::connect(found.as_slice()).await;
-            let connected = connected.and_then(|stream| stream.set_nodelay(true).map(|()| stream));
-            connected.map_err(|source| ClientError::Connect { address: address.text.clone(), source })
-        };
-        let stream = connect().await?;
+        let connected = TcpStream::connect(found.as_slice()).await;
+        let connected = connected.and_then(|stream| stream.set_nodelay(true).map(|()| stream));
+        let stream = connected.map_err(|source| ClientError::Connect { address: address.text.clone(), source })?;
         let Some(encryption) = encryption else { return Ok(Either::Left(stream)) };
-        match start_tls(&address.host, stream, encryption).await {
-            Ok(stream) => Ok(Either::Right(stream)),
-            // The agent has no certificate yet: it answers in plaintext, or closes the connection.
-            Err(error) if !encryption.required && !is_certificate_error(&error) => connect().await.map(Either::Left),
-            Err(source) => Err(ClientError::Tls { address: address.text.clone(), source }),
-        }
+        let encrypted = start_tls(&address.host, stream, encryption).await;
+        encrypted.map(Either::Right).map_err(|source| ClientError::Tls { address: address.text.clone(), source })
     };
     timeout(within, resolve_and_connect).await.map_err(|_| ClientError::ConnectTimeout {
         address: address.text.clone(),
@@ -57,11 +50,5 @@ pub(crate) async fn connect(
 
 async fn start_tls(host: &str, stream: TcpStream, encryption: &Encryption) -> io::Result<TlsStream<TcpStream>> {
     let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-    TlsConnector::from(encryption.config.clone()).connect(name, stream).await
-}
-
-/// Whether the peer supports TLS, and one side rejected the other's certificate.
-fn is_certificate_error(error: &io::Error) -> bool {
-    let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
-    cause.is_some_and(|cause| !matches!(cause, rustls::Error::InvalidMessage(_)))
+    TlsConnector::from(Encryption::clone(encryption)).connect(name, stream).await
 }

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use pgha_client::{Client, ClientError, Deadlines};
-use pgha_core::wire::rest::{RestartBody, SwitchoverBody};
+use pgha_core::wire::rest::SwitchoverBody;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -101,24 +101,6 @@ async fn a_refusal_carries_the_agents_words() {
     let (client, _request) = serve(http("401 Unauthorized", "no auth header received")).await;
     let error = client.reload().await.unwrap_err().to_string();
     assert!(error.contains("password"), "{error}");
-}
-
-#[tokio::test]
-async fn a_forced_restart_is_repeated_without_the_key_that_an_earlier_agent_rejects() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let client = Client::new(&listener.local_addr().unwrap().to_string()).unwrap().with_deadlines(QUICK);
-    let agent = async {
-        let rejection = http("400 Bad Request", "`force` is not the name of a condition");
-        for (body, answer) in [(r#"{"force":true}"#, rejection), ("{}", http("200 OK", "restarted successfully"))] {
-            let (mut stream, _) = listener.accept().await.unwrap();
-            let request = read_request(&mut stream).await;
-            assert!(request.ends_with(body), "{request}");
-            stream.write_all(answer.as_bytes()).await.unwrap();
-        }
-    };
-    let body = RestartBody { force: true, ..RestartBody::default() };
-    let (answer, ()) = tokio::join!(client.restart(&body), agent);
-    assert_eq!(answer.unwrap().status, 200);
 }
 
 #[tokio::test]

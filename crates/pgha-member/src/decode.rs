@@ -334,7 +334,6 @@ fn member_view(member: &wire::Member) -> Member {
         stream: member.pgha_stream.clone(),
         epoch: member.pgha_epoch,
         makes_cluster: member.pgha_makes_cluster,
-        knows_restore: member.pgha_knows_restore,
         replay_behind: member.pgha_replay_behind,
         is_closed: member.pgha_closed && !member.pgha_other_version,
         is_rewinding: member.pgha_rewinding,

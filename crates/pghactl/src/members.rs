@@ -146,7 +146,7 @@ impl Place {
         };
         let unknown = Some(Position::Unknown);
         let only_one = member.receive_lsn == unknown && member.replay_lsn == unknown;
-        // An agent of an older version, or a former primary, says only one position.
+        // A former primary says only one position.
         if let (true, Some(Position::At(_))) = (only_one, member.lsn) {
             if member.state == "streaming" {
                 (place.receive_lsn, place.receive_lag) = (lsn(member.lsn), lag(member.lag));

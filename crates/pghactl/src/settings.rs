@@ -14,7 +14,7 @@ const DEFAULT_FILE: &str = "/etc/pgha/pghactl.toml";
 const DEFAULT_SECRETS: &str = "/etc/pgha/secrets.toml";
 
 /// The whole of `pghactl.toml`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Default, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct Document {
@@ -23,9 +23,9 @@ struct Document {
     secrets_file: Option<PathBuf>,
     /// Who has signed the agents' certificates. Without it they are asked in clear.
     authority: Option<PathBuf>,
-    /// Nobody is asked in clear.
-    #[serde(default)]
-    encrypted: bool,
+    /// Ignored; the files of 1.0.0 have it.
+    #[serde(default, rename = "encrypted")]
+    _encrypted: bool,
     /// A certificate with its key. A user who can read neither it nor the password is served by the agent on this host.
     certificate: Option<PathBuf>,
 }
@@ -64,15 +64,7 @@ impl Settings {
         let default = Path::new(DEFAULT_FILE);
         let path = cli.config.as_deref().unwrap_or(default);
         let needed = cli.config.is_some() || cli.agent.is_empty();
-        let file = if needed || path.exists() { Some(read(path)?) } else { None };
-        let file = file.unwrap_or(Document {
-            cluster: None,
-            agents: Vec::new(),
-            secrets_file: None,
-            authority: None,
-            encrypted: false,
-            certificate: None,
-        });
+        let file = if needed || path.exists() { read(path)? } else { Document::default() };
         let addresses = if cli.agent.is_empty() { &file.agents } else { &cli.agent };
         if addresses.is_empty() {
             return Err(Failure::File {
@@ -88,7 +80,7 @@ impl Settings {
             cluster: file.cluster.filter(|_| cli.agent.is_empty()),
             agents: Vec::new(),
             secrets_file: file.secrets_file.unwrap_or_else(|| DEFAULT_SECRETS.into()),
-            encryption: config.map(|config| Encryption { config: config.into(), required: file.encrypted }),
+            encryption: config.map(Encryption::new),
             login: None,
             is_anonymous: false,
         };

@@ -756,10 +756,10 @@ fn a_rolling_restart_that_is_interrupted_says_what_is_done() {
 
 #[test]
 fn nothing_was_discarded_only_if_all_wal_is_analyzed() {
-    let discarded = |status: u16, unanalyzed: &'static str, others: &[String]| {
+    let discarded = |unanalyzed: &'static str, others: &[String]| {
         let (address, _) = agent(move |line| match line {
             "GET /pgha/discarded" => (200, "[]".to_owned()),
-            "GET /pgha/unanalyzed" => (status, unanalyzed.to_owned()),
+            "GET /pgha/unanalyzed" => (200, unanalyzed.to_owned()),
             _ => calm(line),
         });
         let view = cluster("db1").replacen(r#""host""#, &format!(r#""api_url":"http://{address}/patroni","host""#), 1);
@@ -768,16 +768,15 @@ fn nothing_was_discarded_only_if_all_wal_is_analyzed() {
         assert_eq!(outcome.code, 0, "{outcome:?}");
         outcome.out
     };
-    assert_eq!(discarded(200, "[]", &[]), "nothing was discarded\n");
-    assert_eq!(discarded(404, "no such resource", &[]), "nothing was discarded\n", "an agent of an earlier version");
-    assert_eq!(discarded(200, "[]", &[nobody()]), "no discarded transactions on db1; the others did not respond\n");
+    assert_eq!(discarded("[]", &[]), "nothing was discarded\n");
+    assert_eq!(discarded("[]", &[nobody()]), "no discarded transactions on db1; the others did not respond\n");
     for (unanalyzed, expected) in [
         (r#"[{"quarantine":"/q/1","state":"unsaved"}]"#, "db1: the diverged WAL is not completely saved in /q/1"),
         (r#"[{"quarantine":"/q/1","state":"pending"}]"#, "db1: the WAL in /q/1 is not analyzed yet"),
         (r#"[{"quarantine":"/q/1","state":"failed","error":"EIO"}]"#, "db1: cannot analyze all WAL of /q/1: EIO"),
         (r#"[{"quarantine":"/q/1","state":"no_fork_point"}]"#, "db1: the unarchived WAL in /q/1"),
     ] {
-        let out = discarded(200, unanalyzed, &[]);
+        let out = discarded(unanalyzed, &[]);
         assert!(out.starts_with(expected) && !out.contains("nothing"), "{out}");
     }
 }

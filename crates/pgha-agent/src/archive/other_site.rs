@@ -65,7 +65,7 @@ async fn from_agents(
     target: &Path,
 ) -> anyhow::Result<()> {
     let own = config.tls.as_ref().context("its agents require a certificate, and agent.toml has no section [tls]")?;
-    let encryption = Encryption { config: tls::client(own)?.into(), required: true };
+    let encryption = Encryption::new(tls::client(own)?);
     let deadlines = Deadlines { connect: CONNECT_TIMEOUT, ..Deadlines::default() };
     let preferred = config.run_dir.join("site-wal-agent");
     let first = fs::read_to_string(&preferred).ok().and_then(|text| text.parse::<u8>().ok()).unwrap_or_default();

@@ -16,7 +16,7 @@ pub(super) fn log_failure(what: &str, result: anyhow::Result<()>) {
     }
 }
 
-/// The log that `BackupStatus::from_log` reads, also in agents of earlier releases. The archive check has none.
+/// The log that `BackupStatus::from_log` reads. The archive check has none.
 #[derive(Debug, Default)]
 pub(super) struct Progress(pub(super) Option<File>);
 

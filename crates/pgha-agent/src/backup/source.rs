@@ -53,24 +53,15 @@ pub(super) async fn standby(settings: &Settings) -> Option<Source<'_>> {
 
 /// With the archive host's certificate.
 pub(super) fn encryption(settings: &Settings) -> Option<Encryption> {
-    let [ca, pair, certificate, key] =
-        ["ca.crt", "host.pem", "host.crt", "host.key"].map(|name| settings.config.with_file_name("tls").join(name));
-    // An upgrade may install this program before host.pem.
-    let own = if pair.exists() { (pair.as_path(), pair.as_path()) } else { (certificate.as_path(), key.as_path()) };
-    let config = tls::client(&ca, Some(own)).ok();
-    config.map(|config| Encryption { config: Arc::new(config), required: true })
+    let [ca, pair] = ["ca.crt", "host.pem"].map(|name| settings.config.with_file_name("tls").join(name));
+    tls::client(&ca, Some((&pair, &pair))).ok().map(Arc::new)
 }
 
 async fn first_passing<'a>(settings: &'a Settings, health_check: &str) -> Option<Source<'a>> {
     let encryption = encryption(settings);
     for (number, agent) in (1..).zip(&settings.agents) {
         let Ok(client) = Client::new(&agent.address) else { continue };
-        let mut status = client.clone().encrypted(encryption.clone()).probe(health_check).await;
-        // Agents of an upgraded cluster may have no TLS yet. pgBackRest authenticates the member and verifies its role.
-        if status.is_err() {
-            status = client.probe(health_check).await;
-        }
-        if matches!(status, Ok(200)) {
+        if matches!(client.encrypted(encryption.clone()).probe(health_check).await, Ok(200)) {
             return Some(Source { number, name: &agent.name, address: &agent.address });
         }
     }

@@ -46,8 +46,6 @@ pub(crate) struct Identity {
     pub(crate) server: Arc<ServerConfig>,
     /// All agents of a cluster have the same.
     subject: Subject,
-    /// Whether others have certificates, too.
-    required: bool,
     /// Which certificate of this member ends first, and when.
     ends: (PathBuf, Timestamp),
 }
@@ -72,7 +70,6 @@ impl Identity {
             client: Arc::new(client(own)?),
             subject: subject(first).ok_or_else(|| wrong(&"its subject cannot be read"))?,
             server: Arc::new(server(own, chain, verify)?),
-            required: own.required,
             ends: first_end([own.certificate.as_path()].into_iter().chain(others))
                 .ok_or_else(|| wrong(&"its expiry date cannot be read"))?,
         })
@@ -92,7 +89,7 @@ impl Identity {
 
     /// The TLS settings for requests to other agents.
     pub(crate) fn encryption(&self) -> Encryption {
-        Encryption { config: self.client.clone(), required: self.required }
+        self.client.clone()
     }
 
     /// Whether a certificate, whose authority is known to be good, is that of an agent.

@@ -226,9 +226,7 @@ impl Agent {
         let started = |ended: &EndedJob| ended.kind == JobKind::Start && ended.outcome == Outcome::Done;
         let is_unexpected = self.job.is_none() && self.member.ended().is_none_or(started);
         if let Some(exited) = self.probe.gone.take().filter(|_| is_unexpected) {
-            let timing = &self.member.settings().timing;
-            let lease_expired = self.member.lease().is_some_and(|lease| !lease.holds(clock::now(), timing));
-            self.exits.examine(exited, lease_expired, (&self.context, &self.wake)).await;
+            self.exits.examine(exited, (&self.context, &self.wake)).await;
         }
         self.exits.standby_failure()
     }

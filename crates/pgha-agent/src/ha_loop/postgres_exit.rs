@@ -52,12 +52,7 @@ impl Exits {
     }
 
     /// Reads the cause of an exit from the server log, in the background.
-    pub(super) async fn examine(
-        &mut self,
-        exited: ExitedServer,
-        lease_expired: bool,
-        (context, wake): (&Arc<Context>, &Arc<Notify>),
-    ) {
+    pub(super) async fn examine(&mut self, exited: ExitedServer, (context, wake): (&Arc<Context>, &Arc<Notify>)) {
         let ExitedServer { postmaster, was_primary, at, log } = exited;
         let log = match log {
             Some(log) => log,
@@ -66,11 +61,8 @@ impl Exits {
         };
         let (context, wake, noticed) = (context.clone(), wake.clone(), clock::now());
         let task = tokio::spawn(async move {
-            let death = match log.end(&context.config, !was_primary).await {
-                Some(failure) => Some(LastExit { at, failure, fenced: false }),
-                // The guard of an earlier version leaves no fence record, only a shutdown request in the server log.
-                None => (lease_expired && was_primary).then(|| by_guard(at, "the lease had expired")),
-            };
+            let failure = log.end(&context.config, !was_primary).await;
+            let death = failure.map(|failure| LastExit { at, failure, fenced: false });
             if let Some(LastExit { failure: Failure { class, why }, .. }) = &death {
                 tracing::error!(?class, %why, "PostgreSQL exited");
             }
@@ -96,16 +88,13 @@ impl Exits {
         let (noticed, death) = match FenceRecord::read(run_dir, now).filter(is_current) {
             Some(record) => {
                 let at = Timestamp::from_second(record.unix_time).unwrap_or_default();
-                (record.at, by_guard(at, &record.why))
+                let failure = Failure::new(Class::Other, format!("pgha-guard stopped it: {}", record.why));
+                (record.at, LastExit { at, failure, fenced: true })
             }
             None => self.last.as_ref().map(|own| (own.noticed, own.death.clone()))?,
         };
         (now.since(noticed) < REPORTED).then_some(death)
     }
-}
-
-fn by_guard(at: Timestamp, why: &str) -> LastExit {
-    LastExit { at, failure: Failure::new(Class::Other, format!("pgha-guard stopped it: {why}")), fenced: true }
 }
 
 #[cfg(test)]

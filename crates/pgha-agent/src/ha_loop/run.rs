@@ -107,8 +107,8 @@ impl Agent {
     /// Handles SIGTERM. Returns true if the agent should exit at once, because systemd is restarting it and the lease
     /// outlasts that.
     ///
-    /// The unit stops the agent with SIGINT, so SIGTERM means a restart unless systemd denies it, as after `kill` or with the
-    /// unit of an earlier release. If no agent follows, the guard fences PostgreSQL.
+    /// The unit stops the agent with SIGINT, so SIGTERM means a restart unless systemd denies it, as after `kill`. If no
+    /// agent follows, the guard fences PostgreSQL.
     async fn terminate(&mut self) -> bool {
         if self.context.config.postgres.supervisor == pgha_core::config::Supervisor::Systemd {
             match systemd::is_restarting_us().await {

@@ -65,7 +65,7 @@ impl Balancers {
         self.answers().contains_key(&(balancer, Clients::Readers))
     }
 
-    /// Records which members a load balancer can connect to. An earlier configuration does not say.
+    /// Records which members a load balancer can connect to.
     pub(crate) fn reported(&self, balancer: IpAddr, ports: &str) {
         self.ports.lock().unwrap_or_else(PoisonError::into_inner).insert(balancer, (clock::now(), ports.to_owned()));
     }

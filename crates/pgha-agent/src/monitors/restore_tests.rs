@@ -15,7 +15,6 @@ use pgha_core::observation::Observation;
 use pgha_core::restore::{TestResult, format_time};
 use pgha_core::types::time::{Instant, Millis};
 use pgha_core::wire::Member;
-use pgha_core::wire::rest::LastRestoreTest;
 use pgha_member::decode::Documents;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::timeout;
@@ -81,7 +80,7 @@ async fn check(context: Arc<Context>, peers: Option<Vec<Arc<Member>>>) -> Vec<Fi
     let answers = join_all(clients.iter().map(|client| timeout(PEER_TIMEOUT, client.restore_test()))).await;
     context
         .restore_test
-        .learn(answers.into_iter().filter_map(|answer| answer.ok()?.ok()).flat_map(LastRestoreTest::into_results));
+        .learn(answers.into_iter().filter_map(|answer| answer.ok()?.ok()).flat_map(|it| it.restore_tests));
     // After a promotion, the last result may be from before the site followed.
     let now = Timestamp::now();
     let limit =

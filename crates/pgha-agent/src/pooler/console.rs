@@ -104,7 +104,7 @@ impl Console {
             if let Some(password) = &loaded.secrets.pooler_password {
                 params.password(password);
             }
-            let tls = loaded.encryption().map(|encryption| encryption.config);
+            let tls = loaded.encryption();
             params.ssl_mode(if tls.is_some() { SslMode::Require } else { SslMode::Disable });
             Self { address: address.clone(), params, tls, lifetime, client: None }
         })

@@ -48,7 +48,7 @@ pub(crate) struct DrainService {
 
 impl DrainService {
     pub(crate) fn of(host: &PoolerHost, server: &str, loaded: &LoadedConfig) -> Self {
-        let tls = loaded.encryption().map(|encryption| encryption.config);
+        let tls = loaded.encryption();
         Self { address: host.drain.clone(), server: server.to_owned(), tls, stream: None }
     }
 

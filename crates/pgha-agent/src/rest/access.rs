@@ -34,13 +34,8 @@ impl Clearance {
         if peer == PeerIdentity::Agent || is(&loaded.secrets.rest_username, password) {
             return Self::Everything;
         }
-        // pgha's own programs identify themselves by certificates. Where they cannot, no client needs to.
-        let is_reader = match peer {
-            _ if config.rest.verify_client == VerifyClient::None => true,
-            PeerIdentity::Clear => config.tls.as_ref().is_none_or(|tls| !tls.required),
-            PeerIdentity::Encrypted => false,
-            PeerIdentity::Agent | PeerIdentity::SiteAgent | PeerIdentity::Certified | PeerIdentity::Local => true,
-        };
+        let is_anonymous = matches!(peer, PeerIdentity::Clear | PeerIdentity::Encrypted);
+        let is_reader = !is_anonymous || config.rest.verify_client == VerifyClient::None;
         if is_reader || is(read_only::USER, &read_only::password(password)) { Self::Status } else { Self::Checks }
     }
 }

@@ -13,7 +13,7 @@ use super::api::{Answer, Api, Refusal, json};
 use crate::archive::listing;
 use crate::restore::store;
 
-/// The request needs no password, so concurrent ones must not start pgBackRest many times over.
+/// Concurrent requests must not start pgBackRest many times over.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
 
 /// Held while the result of this member's test is read, so that a disk that hangs occupies one thread at most.
@@ -23,8 +23,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) async fn backups(State(api): State<Api>) -> Answer {
     let _turn = ONE_AT_A_TIME.lock().await;
     let catalog = listing::catalog(&api.context.config).await.map_err(Refusal::unavailable)?;
-    let LastRestoreTest { restore_test, restore_tests, .. } = tests(&api).await;
-    Ok(json(&Backups { catalog, restore_test, restore_tests }))
+    Ok(json(&Backups { catalog, restore_tests: tests(&api).await.restore_tests }))
 }
 
 pub(super) async fn restore_test(State(api): State<Api>) -> Response {
@@ -45,6 +44,5 @@ async fn tests(api: &Api) -> LastRestoreTest {
         .await
     };
     let (is_running, declined) = timeout(READ_TIMEOUT, read).await.ok().and_then(Result::ok).unwrap_or_default();
-    let restore_tests = api.context.restore_test.per_repository();
-    LastRestoreTest { restore_test: restore_tests.last().cloned(), restore_tests, is_running, declined }
+    LastRestoreTest { restore_tests: api.context.restore_test.per_repository(), is_running, declined }
 }

@@ -182,9 +182,21 @@ mod tests {
         assert_eq!(comes(&agent, None).await.unwrap(), PeerIdentity::Local);
         assert!(comes(&agent, of_stranger).await.is_err(), "another authority");
         let nobody = pgha_client::tls::client(&ours.path().join("ca.crt"), None).unwrap();
-        let nobody = Some(Encryption { config: nobody.into(), required: true });
+        let nobody = Some(Encryption::new(nobody));
         assert_eq!(comes(&agent, nobody.clone()).await.unwrap(), PeerIdentity::Encrypted);
         assert!(comes(&strict, nobody).await.is_err());
+    }
+
+    #[tokio::test]
+    async fn a_client_with_a_certificate_never_falls_back_to_plaintext() {
+        let directory = tempfile::tempdir().unwrap();
+        let [own, _] = certificates(directory.path(), ["agent", "postgres"], 365);
+        let own = identity(&Tls { required: false, ..own }, VerifyClient::Optional);
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let client = Client::new(&listener.local_addr().unwrap().to_string()).unwrap();
+        let client = client.encrypted(Some(own.encryption()));
+        let (answer, ()) = tokio::join!(client.probe("/primary"), async { drop(listener.accept().await) });
+        assert!(matches!(answer, Err(ClientError::Tls { .. })), "{answer:?}");
     }
 
     #[tokio::test]

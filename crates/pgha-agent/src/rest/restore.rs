@@ -79,9 +79,6 @@ fn obstacle(published: &StatusSnapshot, name: &NodeName) -> Option<String> {
     if published.status.pause {
         return Some("the cluster is paused; run `pghactl resume`".to_owned());
     }
-    if let Some((name, _)) = documents.members.iter().find(|(_, member)| !member.pgha_knows_restore) {
-        return Some(format!("the agent of {name} is too old to take part; upgrade it"));
-    }
     match documents.members.get(name) {
         None => Some(format!("there is no member {name}, or its agent is not running")),
         Some(member) if member.tags.nofailover() => Some(format!("{name} is tagged nofailover")),

@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
 use pgha_client::{FORWARD_HEADER, read_only};
-use pgha_core::config::{Tls, VerifyClient};
+use pgha_core::config::VerifyClient;
 use pgha_core::wire::ClusterConfig;
 use tokio::sync::watch;
 
@@ -24,12 +24,10 @@ use super::routes::router;
 
 const CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
-/// An agent that requires TLS of its peers, admits plaintext, and has a secret parameter.
+/// An agent that admits plaintext, and has a secret parameter.
 fn agent(dir: &tempfile::TempDir, verify_client: VerifyClient) -> Api {
     let mut api = standby(dir.path());
-    let config = &mut Arc::get_mut(&mut api.context).unwrap().config;
-    config.tls = Some(Tls { authority: "a".into(), certificate: "b".into(), key: "c".into(), required: true });
-    config.rest.verify_client = verify_client;
+    Arc::get_mut(&mut api.context).unwrap().config.rest.verify_client = verify_client;
     let mut published = Arc::unwrap_or_clone(api.published.borrow().clone());
     let settings = ClusterConfig::parse(br#"{"postgresql":{"parameters":{"app.jwt_secret":"needle"}}}"#).unwrap();
     Arc::make_mut(&mut published.documents).config.content = Arc::new(Some(settings));
@@ -78,11 +76,13 @@ async fn readers_get_the_status_but_no_secret_and_change_nothing() {
     let (api, open) = (agent(&dirs[0], VerifyClient::Optional), agent(&dirs[1], VerifyClient::None));
     let monitoring = vec![login(read_only::USER, &read_only::password("e"))];
     for (api, peer, headers) in [
-        (&api, Encrypted, monitoring),
+        (&api, Encrypted, monitoring.clone()),
+        (&api, Clear, monitoring),
         (&api, Certified, vec![]),
         (&api, SiteAgent, vec![]),
         (&api, Local, vec![(FORWARD_HEADER, "a:1".to_owned())]),
         (&open, Encrypted, vec![]),
+        (&open, Clear, vec![]),
     ] {
         for (line, status, expected) in [
             ("GET /replica", 200, "x-pgha-generation"),

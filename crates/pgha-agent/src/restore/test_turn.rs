@@ -10,7 +10,6 @@ use jiff::{SignedDuration, Timestamp};
 use pgha_client::Client;
 use pgha_core::config::Config;
 use pgha_core::restore::TestResult;
-use pgha_core::wire::rest::LastRestoreTest;
 
 use super::cluster::credentials;
 use crate::config::reloadable::LoadedConfig;
@@ -69,7 +68,7 @@ pub(super) async fn results(config: &Config) -> anyhow::Result<Vec<TestResult>> 
     let members = agent_at(&config.rest.advertise, &credentials)?.cluster().await?.members;
     let agents: Vec<_> = members.iter().filter_map(|member| client(member.api_url.as_deref(), &credentials)).collect();
     let answers = join_all(agents.iter().map(Client::restore_test)).await;
-    Ok(answers.into_iter().flatten().flat_map(LastRestoreTest::into_results).collect())
+    Ok(answers.into_iter().flatten().flat_map(|it| it.restore_tests).collect())
 }
 
 fn client(api_url: Option<&str>, credentials: &LoadedConfig) -> Option<Client> {

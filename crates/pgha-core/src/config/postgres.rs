@@ -36,8 +36,8 @@ pub const SLOT_SYNC_DEFAULTS: [&str; 2] = ["event_triggers=off", "transaction_ti
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Postgres {
-    /// The major version of the programs and the data. The default is not written, because older agents refuse the key.
-    #[serde(default, skip_serializing_if = "PgVersion::is_default")]
+    /// The major version of the programs and the data.
+    #[serde(default)]
     pub version: PgVersion,
     /// Directory of `postgres`, `initdb`, `pg_rewind`, …; by default that of Debian's package.
     #[serde(default)]

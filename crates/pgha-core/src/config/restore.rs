@@ -22,7 +22,7 @@ pub struct Restore {
 }
 
 impl Restore {
-    /// Whether no key is set. The section is then left out, because older agents reject it.
+    /// Whether no key is set.
     pub fn is_default(&self) -> bool {
         *self == Self::default()
     }

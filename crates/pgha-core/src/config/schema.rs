@@ -59,7 +59,7 @@ pub struct Config {
     #[serde(skip)]
     pub archive_suspended: bool,
     /// Restored copies and the restore test.
-    #[serde(default, skip_serializing_if = "Restore::is_default")]
+    #[serde(default)]
     pub restore: Restore,
     /// The connection poolers to drain before a planned stop.
     #[serde(default, skip_serializing_if = "Option::is_none")]

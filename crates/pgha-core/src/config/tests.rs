@@ -65,8 +65,6 @@ fn the_default_directories_follow_the_version() {
     assert_eq!(directories("version = 17\ndata_dir = '/d'"), ["/usr/lib/postgresql/17/bin", "/d"].map(PathBuf::from));
     let error = postgres("version = 14").unwrap_err().to_string();
     assert!(error.contains("PostgreSQL 14 is not supported"), "{error}");
-    let written = |more: &str| serde_json::to_value(postgres(more).unwrap()).unwrap().get("version").cloned();
-    assert_eq!([written("version = 15"), written("version = 18")], [None, Some(18.into())]);
 }
 
 #[test]

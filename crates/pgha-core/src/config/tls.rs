@@ -14,7 +14,7 @@ pub struct Tls {
     pub certificate: PathBuf,
     /// Its private key, which only the user `postgres` may read. It can be in the certificate's file.
     pub key: PathBuf,
-    /// Whether peers must present a certificate. It must be `false` while some have none yet.
+    /// Whether peers must present a certificate. It must be `false` while some have none yet. It has no effect in `[tls]`.
     #[serde(default)]
     pub required: bool,
 }

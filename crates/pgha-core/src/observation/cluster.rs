@@ -243,8 +243,6 @@ pub struct Member {
     pub epoch: Option<Epoch>,
     /// There is no cluster yet, and it has data for one, or is getting it.
     pub makes_cluster: bool,
-    /// Its agent is recent enough to take part in a restore.
-    pub knows_restore: bool,
     /// It has received so much more WAL than it has replayed that its promotion would be slow.
     pub replay_behind: bool,
     /// It is a [closed](super::Closed) standby, and so does not count as running.
@@ -253,7 +251,7 @@ pub struct Member {
     /// It runs `pg_rewind`, and needs a clone if its source stops.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_rewinding: bool,
-    /// The logical slots that it has. `None` if the cluster has none, or if its agent is too old to publish them.
+    /// The logical slots that it has. `None` if the cluster has none. Version 1.0.0 does not count undeclared ones.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub logical_slots: Option<BTreeSet<SlotName>>,
 }
@@ -282,7 +280,6 @@ impl Default for Member {
             stream: None,
             epoch: None,
             makes_cluster: false,
-            knows_restore: false,
             replay_behind: false,
             is_closed: false,
             is_rewinding: false,

@@ -32,11 +32,6 @@ impl PgVersion {
     /// Every supported version, oldest first.
     pub const ALL: [Self; 4] = [Self::V15, Self::V16, Self::V17, Self::V18];
 
-    /// Whether this is [`Self::DEFAULT`].
-    pub fn is_default(&self) -> bool {
-        *self == Self::DEFAULT
-    }
-
     /// The number, as in `PG_VERSION`.
     pub const fn major(self) -> u16 {
         match self {

@@ -29,7 +29,7 @@ struct Raw {
     member: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     scheduled_at: Option<String>,
-    /// Patroni's tools and earlier agents ignore it.
+    /// Patroni's tools ignore it.
     #[serde(default, skip_serializing_if = "codec::is_false")]
     pgha_force: bool,
 }

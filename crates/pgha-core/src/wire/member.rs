@@ -107,7 +107,7 @@ pub struct Member {
     /// pgha's own: its Postgres has a certificate of the cluster's authority for the address in `conn_url`.
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "codec::is_false")]
     pub pgha_tls: bool,
-    /// pgha's own: its agent follows the znode `pgha/restore`.
+    /// pgha's own, and always set: an agent of 1.0.0 cancels a restore while a member lacks it.
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "codec::is_false")]
     pub pgha_knows_restore: bool,
     /// pgha's own: its major version is not the cluster's.

@@ -81,7 +81,6 @@ pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
                 .filter_map(|facts| registry::ALL.iter().find_map(|role| role.reporting().last_backup(cluster, facts)))
                 .max(),
             runs: run_log::recent(facts.values(), RECENT_RUNS),
-            restore_test: restore_tests.last().cloned(),
             restore_tests,
             copies: copies().filter_map(|(remote, it)| Some(restore::side_copy(remote, it.requested()?))).collect(),
         });
@@ -100,7 +99,7 @@ pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
 async fn known_tests(remote: &Remote<'_>) -> Vec<TestResult> {
     let mut agent = Agent::new(&remote.session, AGENT_TIMEOUT);
     let Ok(reply) = agent.query(Client::restore_test).await else { return Vec::new() };
-    reply.answer().unwrap_or_default().into_results().collect()
+    reply.answer().unwrap_or_default().restore_tests
 }
 
 /// The last test of each repository that the inventory still has, oldest first.

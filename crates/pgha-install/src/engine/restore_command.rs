@@ -72,7 +72,7 @@ pub(crate) fn removal_on_uninstall(manifests: &[Manifest]) -> Option<Change> {
     has_worker.then(|| Change::new(ChangeKind::Remove, operation))
 }
 
-/// `None` if the member cannot tell, as with an earlier release.
+/// `None` if the member cannot tell.
 pub(crate) async fn read_copies(remote: &Remote<'_>) -> Option<Copies> {
     Copies::parse(&remote.session.run(&Copies::command(), &[], READ_TIMEOUT).await.ok()?.stdout)
 }

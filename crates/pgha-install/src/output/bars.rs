@@ -116,10 +116,7 @@ impl Sink for Bars {
             Event::WorkflowPlanned { workflow, steps } => self.print(&workflow::render(workflow, steps)),
             Event::WorkflowStepStarted { step } => self.print(&format!("step: {step}")),
             Event::Planned { text, .. } => self.print(text.trim_end()),
-            Event::Started { .. }
-            | Event::StageStarted { .. }
-            | Event::PhaseStarted { .. }
-            | Event::WorkflowStepDone { .. } => {}
+            Event::Started { .. } | Event::StageStarted { .. } | Event::WorkflowStepDone { .. } => {}
             Event::StepStarted { host, step } => {
                 if let Some(bar) = self.hosts.get(host) {
                     bar.reset_elapsed();

@@ -59,9 +59,7 @@ pub enum Event {
         last_backup: Option<String>,
         /// The latest runs that made changes, newest first.
         runs: Vec<RunRecord>,
-        /// The newest restore test of the reachable members.
-        restore_test: Option<TestResult>,
-        /// The newest one of each repository, oldest first.
+        /// The newest restore test of each repository, oldest first.
         restore_tests: Vec<TestResult>,
         /// The copies that `restore` has left on the members.
         copies: Vec<SideCopy>,
@@ -129,12 +127,6 @@ pub enum Event {
     StageStarted {
         /// The title of the stage.
         stage: String,
-    },
-    /// The previous name of [`Self::StageStarted`]. The JSON output repeats the five installation phases under it, for scripts
-    /// written against the first release.
-    PhaseStarted {
-        /// The title of the phase.
-        phase: &'static str,
     },
     /// A host begins a step.
     StepStarted {

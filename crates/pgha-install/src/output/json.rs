@@ -12,8 +12,6 @@ use super::sink::Sink;
 
 /// A log with more bytes is rotated.
 const MAX_LOG_SIZE: u64 = 8 << 20;
-/// The stages that the first release reported as `phase_started`.
-const PHASES: [&str; 5] = ["packages and files", "ZooKeeper", "services", "agents", "archive and databases"];
 
 /// Writes one line per event to `W`.
 pub(super) struct Json<W>(W);
@@ -48,11 +46,6 @@ impl<W: Write + Send> Sink for Json<W> {
         if let Ok(line) = serde_json::to_string(&Line { time: Timestamp::now(), event }) {
             // A closed output or a full disk must not stop the run.
             let _closed = writeln!(self.0, "{line}");
-        }
-        if let Event::StageStarted { stage } = event
-            && let Some(phase) = PHASES.into_iter().find(|title| title == stage)
-        {
-            self.event(&Event::PhaseStarted { phase });
         }
     }
 }

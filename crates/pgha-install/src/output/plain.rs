@@ -63,7 +63,6 @@ impl Sink for Plain {
             Event::Started { .. }
             | Event::Connecting { .. }
             | Event::Gathered { .. }
-            | Event::PhaseStarted { .. }
             | Event::StepStarted { .. }
             | Event::WorkflowStepDone { .. }
             | Event::HostDone { .. } => return,

@@ -21,9 +21,6 @@ pub enum Phase {
 }
 
 impl Phase {
-    /// All phases, in order.
-    pub const ALL: [Self; 5] = [Self::Prepare, Self::Ensemble, Self::Services, Self::Agents, Self::Cluster];
-
     /// The heading in progress output.
     pub fn title(self) -> &'static str {
         match self {

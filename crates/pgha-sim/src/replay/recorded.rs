@@ -55,8 +55,8 @@ mod tests {
         let cluster = |json: &Value| serde_json::from_value::<Cluster>(json.clone()).unwrap();
         let written = json!({"members": {"db1": {"is_running": true}}});
         for (members, expected) in [
-            (json!({"db1": {"is_running": true, "knows_restore": true, "logical_slots": ["cdc"]}}), true),
-            (json!({"db1": {"is_running": false, "knows_restore": true}}), false),
+            (json!({"db1": {"is_running": true, "is_closed": true, "logical_slots": ["cdc"]}}), true),
+            (json!({"db1": {"is_running": false, "is_closed": true}}), false),
             (json!({"db1": {"is_running": true}, "db2": {}}), false),
             (json!({}), false),
         ] {

@@ -31,7 +31,7 @@ async fn fetch(agents: &[Client]) -> Result<Backups, Failure> {
         match answer {
             Ok(last) => {
                 present.push(agent);
-                tests.extend(last.into_results());
+                tests.extend(last.restore_tests);
             }
             Err(error) => unanswered.push(error),
         }
@@ -43,8 +43,7 @@ async fn fetch(agents: &[Client]) -> Result<Backups, Failure> {
                 for Unanswered(why) in unanswered {
                     screen::warn(&why)?;
                 }
-                let restore_tests = TestResult::per_repository(tests);
-                return Ok(Backups { restore_test: restore_tests.last().cloned(), restore_tests, ..backups });
+                return Ok(Backups { restore_tests: TestResult::per_repository(tests), ..backups });
             }
             Err(error) => refused = Some(error),
         }
@@ -52,7 +51,7 @@ async fn fetch(agents: &[Client]) -> Result<Backups, Failure> {
     Err(refused.map_or(Failure::NoAnswer(unanswered), Failure::from))
 }
 
-fn describe(Backups { catalog, restore_test, restore_tests }: &Backups) -> String {
+fn describe(Backups { catalog, restore_tests }: &Backups) -> String {
     let mut all: Vec<_> = catalog.repositories.iter().flat_map(|repository| &repository.backups).collect();
     all.sort_by_key(|backup| backup.ended);
     let mut lines = Vec::new();
@@ -80,9 +79,8 @@ fn describe(Backups { catalog, restore_test, restore_tests }: &Backups) -> Strin
         lines.push(backup_table(&format!("Backups of PostgreSQL {version}"), backups.iter()));
         lines.extend(window_table(&format!("Recovery window of PostgreSQL {version}"), windows, "earlier version"));
     }
-    let of_other_repositories = restore_tests.iter().filter(|test| Some(*test) != restore_test.as_ref());
-    lines.extend(of_other_repositories.map(|test| describe_test(Some(test))));
-    lines.push(describe_test(restore_test.as_ref()));
+    lines.extend(restore_tests.iter().map(|test| describe_test(Some(test))));
+    lines.extend(restore_tests.is_empty().then(|| describe_test(None)));
     lines.join("\n")
 }
 
@@ -162,7 +160,7 @@ mod tests {
             "stray_timelines": [],
             "earlier_versions": [
                 {"version": 15, "backups": [], "windows": [{"timeline": 7, "ancestors": [], "spans": [span(0, 1)], "gaps": []}]}],
-            "restore_test": {"member": "db2", "started": "2027-01-31T10:00:00.25Z", "duration_seconds": 42, "failure": "damaged"},
+            "restore_tests": [{"member": "db2", "started": "2027-01-31T10:00:00.25Z", "duration_seconds": 42, "failure": "damaged"}],
         });
         let text = describe(&Backups::parse(body.to_string().as_bytes()).unwrap());
         for expected in [

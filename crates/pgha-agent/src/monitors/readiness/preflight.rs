@@ -1,7 +1,7 @@
 //! The checks right before a rewind or a clone: a job that cannot finish must not start.
 //!
 //! Both sides scan their files at that moment, because a finding can be minutes old. The source's agent does so on request.
-//! If it does not answer, or is too old to know the request, only this side is checked.
+//! If it does not answer, only this side is checked.
 
 use pgha_client::Client;
 use pgha_core::wire::rest::SourceReport;

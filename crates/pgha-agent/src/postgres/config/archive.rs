@@ -45,15 +45,14 @@ impl ConfigFiles {
         }
     }
 
-    /// Whether an earlier release wrote this `archive_command`. A server has it until the upgraded agent reloads it.
+    /// Whether version 1.0.0 wrote this `archive_command`. A server has it until the upgraded agent reloads it.
     pub(super) fn is_former_archive_command(&self, command: &str) -> bool {
         self.is_suspension_changing(command)
             || match &self.config.archive {
                 None => false,
                 Some(Archive::Pgbackrest { stanza, config }) => {
                     let program = self.pgbackrest(config, stanza);
-                    command == format!("{program} archive-push %p")
-                        || command == format!("{program} {} archive-push %p", synchronous_push::option())
+                    command == format!("{program} {} archive-push %p", synchronous_push::option())
                 }
                 Some(Archive::Directory { path }) => {
                     command == format!("{} archive put {} %p", word(&self.own_binary), word(path))

@@ -11,7 +11,6 @@ use jiff::Timestamp;
 use pgha_client::Client;
 use pgha_core::config::Archive;
 use pgha_core::restore::{Answer, Backup, Catalog, TestResult, Window};
-use pgha_core::wire::rest::LastRestoreTest;
 use serde::Serialize;
 use tokio::process::Command;
 
@@ -35,8 +34,6 @@ pub(super) enum Backups {
     Loading,
     Listed {
         repositories: Arc<Repositories>,
-        /// For a page that an earlier release has served.
-        restore_test: Option<TestResult>,
         restore_tests: Vec<TestResult>,
     },
 }
@@ -82,8 +79,7 @@ impl BackupCache {
         });
         let Some(repositories) = cached else { return Backups::Loading };
         context.restore_test.learn(repositories.peer_tests.iter().cloned());
-        let restore_tests = context.restore_test.per_repository();
-        Backups::Listed { restore_test: restore_tests.last().cloned(), restore_tests, repositories }
+        Backups::Listed { restore_tests: context.restore_test.per_repository(), repositories }
     }
 }
 
@@ -117,7 +113,7 @@ async fn catalog(config: &Path) -> anyhow::Result<Catalog> {
 
 async fn tests_of(clients: &[Client]) -> Vec<TestResult> {
     let responses = join_all(clients.iter().map(Client::restore_test)).await;
-    responses.into_iter().flatten().flat_map(LastRestoreTest::into_results).collect()
+    responses.into_iter().flatten().flat_map(|it| it.restore_tests).collect()
 }
 
 #[cfg(test)]

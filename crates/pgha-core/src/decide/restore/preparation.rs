@@ -38,8 +38,6 @@ pub(super) fn obstacle(view: &View<'_>, cluster: &Cluster, restore: Pending<'_>)
     }
     if cluster.settings().pause {
         Some("the cluster was paused".to_owned())
-    } else if let Some((name, _)) = cluster.members.iter().find(|(_, member)| !member.knows_restore) {
-        Some(format!("the agent of {name} is too old to take part; upgrade it"))
     } else if view.is_away_for(&member.slot(), view.settings.stall_timeout) {
         // It must not take over unexpectedly when it returns days later.
         Some(format!("{member} has been absent for too long"))

@@ -1,4 +1,4 @@
-//! Cases of a restore that the simulator does not have: a single member, an older agent, a deleted record, and the way back.
+//! Cases of a restore that the simulator does not have: a single member, a deleted record, and the way back.
 
 use super::*;
 use crate::restore::CopyId;
@@ -11,7 +11,6 @@ fn restoring(leader: Option<&str>, member: &str, phase: RestorePhase) -> Cluster
     cluster.restore = Document::new(Some(RestoreRecord { timeline: Some(Timeline(2)), ..request.in_phase(phase) }), 1);
     cluster.history =
         Arc::new(History { newest: Some(Timeline(1)), reserved: Some(Timeline(2)), ..History::default() });
-    cluster.members.values_mut().for_each(|member| member.knows_restore = true);
     cluster
 }
 
@@ -25,14 +24,9 @@ fn the_only_member_restores_in_place_without_a_leader() {
 }
 
 #[test]
-fn an_older_agent_cancels_the_restore_before_the_primary_stops() {
-    let mut cluster = restoring(Some("me"), "peer", RestorePhase::Ready);
-    assert_eq!(said(&observe(cluster.clone(), primary())), ["stopping_for_restore", "UpdateRestore", "Stop"]);
-    cluster.members.insert(name("old"), Member::default());
-    let actions = decided(&observe(cluster, primary())).actions;
-    let Some(Action::Write(Write::UpdateRestore { record, .. })) = actions.last() else { panic!("{actions:?}") };
-    assert_eq!(record.phase, RestorePhase::Canceled);
-    assert!(!actions.contains(&Action::Stop { checkpoint: true, drain: Drain::Skip }), "{actions:?}");
+fn the_primary_stops_for_a_copy_that_is_ready() {
+    let cluster = restoring(Some("me"), "peer", RestorePhase::Ready);
+    assert_eq!(said(&observe(cluster, primary())), ["stopping_for_restore", "UpdateRestore", "Stop"]);
 }
 
 #[test]

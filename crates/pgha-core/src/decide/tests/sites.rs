@@ -107,7 +107,6 @@ impl Site {
         let request =
             RestoreRecord::requested(RestoreBody { member: name("peer"), copy: CopyId("a".to_owned()) }, None);
         self.cluster.restore = Document::new(Some(request), 1);
-        self.cluster.members.values_mut().for_each(|member| member.knows_restore = true);
     }
 
     /// The primary orders its stop, which ends like this.

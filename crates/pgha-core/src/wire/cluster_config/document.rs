@@ -122,8 +122,7 @@ impl From<ClusterSettings> for ClusterConfig {
             ("failsafe_mode", Some(settings.failsafe_mode.into())),
             ("early_failover", Some(settings.early_failover.into())),
             ("leader_patience", settings.leader_patience.map(|patience| patience.0.into())),
-            // Older agents would report it as unknown, so the default is left out.
-            ("separate_zookeeper_leader", (!settings.separate_zookeeper_leader).then_some(false.into())),
+            ("separate_zookeeper_leader", Some(settings.separate_zookeeper_leader.into())),
             ("member_slots_ttl", Some(seconds(settings.member_slots_ttl))),
             ("slots", (!slots.is_empty()).then(|| slots.into())),
             ("postgresql", (!postgresql.is_empty()).then(|| postgresql.into())),

@@ -109,7 +109,7 @@ pub struct FailsafeBody {
     /// Its leadership; pgha's own, and without it nothing is promised.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub epoch: Option<Epoch>,
-    /// In place of `epoch` if its lease has expired, so that agents that cannot tell the difference refuse.
+    /// In place of `epoch` if its lease has expired.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub frozen_epoch: Option<Epoch>,
     /// Confirmed positions of slots.

@@ -123,10 +123,7 @@ impl<'a> Restore<'a> {
 
     /// Refuses before the copy is restored what the cluster would refuse afterwards.
     fn check_cluster(&self) -> Result<(), Failure> {
-        let (cause, hint) = if let Some(member) = self.members.iter().find(|member| member.state.is_outdated) {
-            let cause = format!("{} runs a release that cannot follow a restore", member.remote.name());
-            (cause, "upgrade the hosts with `pgha-install INVENTORY`")
-        } else if self.members.iter().any(|member| member.state.is_paused) {
+        let (cause, hint) = if self.members.iter().any(|member| member.state.is_paused) {
             ("the cluster is paused, so it cannot change its primary".to_owned(), "run `pghactl resume`")
         } else if let Some(record) = self.records().find(|record| !record.phase.is_over()) {
             let cause = format!("another restore is in progress on {}: {}", record.member, record.phase);

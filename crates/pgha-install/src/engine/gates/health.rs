@@ -13,13 +13,11 @@ use crate::host::force;
 use crate::host::remote::Remote;
 use crate::output::event::Failure;
 use crate::roles::postgres::names::PGHACTL;
-use crate::ssh::{Output, quote};
+use crate::ssh::quote;
 
 const STEP: &str = "wait for a healthy cluster";
 /// How long a step of `pghactl restart` may show no progress: PostgreSQL may take that long to start.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(600);
-/// The exit status of `pghactl` for a usage error.
-const USAGE: u32 = 2;
 
 /// Waits until the members of `agents` have been healthy for `settle`. `timeout` starts again if a standby catches up.
 pub(crate) async fn await_healthy(
@@ -78,24 +76,22 @@ async fn poll_health(
     // Each check waits for `timeout` by itself.
     let outcome = poll(Schedule::attempts(1, Duration::ZERO), async || {
         let output = remote.run(STEP, &wait, &[], timeout + Duration::from_secs(30)).await?;
-        Ok(match judge(&output) {
-            Verdict::Pending(_) if observe_lag(remote, &mut catch_up).await? => Verdict::Advanced,
-            verdict => verdict,
+        Ok(if output.ok() {
+            Verdict::Passed(())
+        } else if observe_lag(remote, &mut catch_up).await? {
+            Verdict::Advanced
+        } else {
+            Verdict::Pending(output.error_summary())
         })
     });
     Ok(Box::pin(outcome).await?.map_err(|unmet| unmet.why))
 }
 
-/// Whether a standby has caught up since the earlier calls. An older `pghactl` on the host does not wait for that itself.
+/// Whether a standby has caught up since the earlier calls.
 async fn observe_lag(remote: &Remote<'_>, catch_up: &mut CatchUp) -> Result<bool, Failure> {
     let cluster = Agent::new(&remote.session, Duration::from_secs(5)).query(Client::cluster).await;
     let cluster = cluster.map_err(|error| remote.broken(STEP, &error))?.answer();
     Ok(cluster.is_some_and(|cluster| catch_up.advances(&cluster)))
-}
-
-/// Judges the result of `pghactl wait`. An earlier release may not have that command; the host's own gate follows its upgrade.
-fn judge(output: &Output) -> Verdict<()> {
-    if output.ok() || output.status == USAGE { Verdict::Passed(()) } else { Verdict::Pending(output.error_summary()) }
 }
 
 fn pghactl(agents: &[String]) -> String {
@@ -107,23 +103,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pghactl_without_the_command_does_not_block_the_upgrade() {
-        let verdicts = [0, 2, 1].map(|status| judge(&Output { status, stderr: "why".to_owned(), ..Output::default() }));
-        assert_eq!(verdicts, [Verdict::Passed(()), Verdict::Passed(()), Verdict::Pending("why".to_owned())]);
-    }
-
-    #[test]
-    fn the_lag_that_each_release_reports_shows_progress() {
+    fn the_lag_that_an_agent_reports_shows_progress() {
         use pgha_core::wire::rest::Lag;
 
-        for (version, responses) in crate::engine::gates::recorded::in_state("primary") {
-            let (mut catch_up, mut cluster) = (CatchUp::default(), responses.cluster);
-            let standby = cluster.members.iter().position(|it| matches!(it.replay_lag, Some(Lag::Bytes(_)))).unwrap();
-            let progress = [Some(9), Some(8), Some(9), None, Some(8), Some(0), Some(0)].map(|segments| {
-                cluster.members[standby].replay_lag = Some(segments.map_or(Lag::Unknown, |it| Lag::Bytes(it << 24)));
-                catch_up.advances(&cluster)
-            });
-            assert_eq!(progress, [false, true, false, false, false, true, false], "{version}");
-        }
+        let (mut catch_up, mut cluster) =
+            (CatchUp::default(), crate::engine::gates::recorded::in_state("primary").cluster);
+        let standby = cluster.members.iter().position(|it| matches!(it.replay_lag, Some(Lag::Bytes(_)))).unwrap();
+        let progress = [Some(9), Some(8), Some(9), None, Some(8), Some(0), Some(0)].map(|segments| {
+            cluster.members[standby].replay_lag = Some(segments.map_or(Lag::Unknown, |it| Lag::Bytes(it << 24)));
+            catch_up.advances(&cluster)
+        });
+        assert_eq!(progress, [false, true, false, false, false, true, false]);
     }
 }

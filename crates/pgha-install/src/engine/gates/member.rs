@@ -197,15 +197,13 @@ mod tests {
     }
 
     #[test]
-    fn the_role_is_recognized_in_every_version() {
+    fn the_role_is_recognized() {
         for (state, expected) in [
             ("primary", Verdict::Passed(MemberRole::Primary)),
             ("standby_without_readers", Verdict::Passed(MemberRole::Replica)),
             ("no_leader", Verdict::Pending(())),
         ] {
-            for (version, responses) in recorded::in_state(state) {
-                assert_eq!(verdict(responses), expected, "{version} {state}");
-            }
+            assert_eq!(verdict(recorded::in_state(state)), expected, "{state}");
         }
         assert_eq!(
             RoleStatus { replica: Some(200), ..RoleStatus::default() }.verdict(),
@@ -221,25 +219,20 @@ mod tests {
 
     #[test]
     fn the_code_of_a_reason_decides_and_not_its_sentence() {
-        for (version, Responses { pgha: waiting, .. }) in recorded::in_state("no_leader") {
-            let progress = CopyProgress::default();
-            let reworded = PghaStatus { reason: Reason::ReplayingArchive.to_string(), ..waiting.clone() };
-            assert!(!is_part_of_copy(&reworded, &progress), "{version}");
-            let is_part =
-                |code: &str| is_part_of_copy(&PghaStatus { code: code.to_owned(), ..waiting.clone() }, &progress);
-            let codes =
-                ["starting", "waiting_for_cluster", "replaying_archive", "starting", "waiting_for_cluster", "busy"];
-            assert_eq!(codes.map(is_part), [false, false, true, true, true, false], "{version}");
-        }
+        let (waiting, progress) = (recorded::in_state("no_leader").pgha, CopyProgress::default());
+        let reworded = PghaStatus { reason: Reason::ReplayingArchive.to_string(), ..waiting.clone() };
+        assert!(!is_part_of_copy(&reworded, &progress));
+        let is_part = |code: &str| is_part_of_copy(&PghaStatus { code: code.to_owned(), ..waiting.clone() }, &progress);
+        let codes = ["starting", "waiting_for_cluster", "replaying_archive", "starting", "waiting_for_cluster", "busy"];
+        assert_eq!(codes.map(is_part), [false, false, true, true, true, false]);
     }
 
     #[test]
     fn a_member_is_out_of_service_only_if_all_checks_have_certainly_failed() {
         for (state, expected) in [("primary", false), ("standby_without_readers", false), ("no_leader", true)] {
-            for (version, it) in recorded::in_state(state) {
-                let failed = [it.primary, it.replica, it.readiness].map(Reply::Answer).into_iter().all(has_failed);
-                assert_eq!(failed, expected, "{version} {state}");
-            }
+            let it = recorded::in_state(state);
+            let failed = [it.primary, it.replica, it.readiness].map(Reply::Answer).into_iter().all(has_failed);
+            assert_eq!(failed, expected, "{state}");
         }
         assert!(has_failed(Reply::NotListening) && !has_failed(Reply::Failed));
     }

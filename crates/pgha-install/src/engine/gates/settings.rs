@@ -96,33 +96,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pending_restart_is_recognized_in_every_version() {
+    fn a_pending_restart_is_recognized() {
         for (state, expected) in [("pending_restart", Verdict::Passed(())), ("primary", Verdict::Pending(()))] {
-            for (version, responses) in recorded::in_state(state) {
-                assert_eq!(judge_pending_restart(Some(&responses.patroni)), expected, "{version} {state}");
-            }
+            assert_eq!(judge_pending_restart(Some(&recorded::in_state(state).patroni)), expected, "{state}");
         }
         assert_eq!(judge_pending_restart(None), Verdict::Pending(()));
     }
 
     #[test]
     fn a_refused_setting_is_new_unless_an_earlier_version_reported_it_in_other_words() {
-        let refused = recorded::in_state("refused_settings");
-        for (version, healthy) in recorded::in_state("primary") {
-            for (_, now) in &refused {
-                let finding = newly_refused(&healthy.pgha.findings, &now.pgha.findings);
-                assert_eq!(finding.map(|it| it.code.as_str()), Some("hba_refused"), "{version}");
-            }
-        }
-        let (before, now) = (&refused[0].1.pgha.findings, &refused[1].1.pgha.findings);
-        assert_eq!(newly_refused(before, now), None);
-        let second = FindingView { text: "another".to_owned(), ..newly_refused(&[], before).unwrap().clone() };
-        assert_eq!(newly_refused(before, &[before.as_slice(), std::slice::from_ref(&second)].concat()), Some(&second));
+        let [healthy, before] = ["primary", "refused_settings"].map(|state| recorded::in_state(state).pgha.findings);
+        let refused = newly_refused(&healthy, &before).unwrap();
+        assert_eq!(refused.code, "hba_refused");
+        let other = [FindingView { text: "another".to_owned(), ..refused.clone() }];
+        assert_eq!(newly_refused(&before, &other), None);
+        assert_eq!(newly_refused(&before, &[before.as_slice(), other.as_slice()].concat()), other.first());
     }
 
     #[test]
     fn only_findings_about_restarted_services_are_given_time_to_clear() {
-        let mut findings = recorded::in_state("refused_settings").remove(0).1.pgha.findings;
+        let mut findings = recorded::in_state("refused_settings").pgha.findings;
         assert!(matches!(judge_findings(findings.clone()), Verdict::Passed(_)));
         for code in ["zookeeper_at_limit", "virtual_ip_down"] {
             code.clone_into(&mut findings[0].code);

@@ -67,11 +67,10 @@ impl HostPlan {
         };
         let unfinished = begun.iter().flat_map(|begun| leftovers(begun, &wanted)).filter(|(id, _)| !known(id));
         let leftovers = installed.iter().flat_map(|installed| leftovers(installed, &wanted)).chain(unfinished);
-        let (scripts, leftovers): (Vec<_>, Vec<_>) = leftovers.partition(|(id, _)| is_replaced_script(id));
         if installed.as_ref().is_some_and(|installed| loses_late_service(installed, &wanted)) {
             // Such a service keeps running, with its files, until the last phase.
             let reload = ("systemd".to_owned(), Change::new(ChangeKind::Update, Operation::ReloadSystemd));
-            for (id, change) in leftovers.into_iter().chain([reload]) {
+            for (id, change) in leftovers.chain([reload]) {
                 plan(Phase::Cluster, id, change, &mut Preceding::default());
             }
         } else {
@@ -85,9 +84,6 @@ impl HostPlan {
                 plan(step.phase, id.clone(), change, &mut before);
             }
             before.digests.insert(id, step.resource.digest());
-        }
-        for (id, change) in scripts {
-            plan(Phase::Cluster, id, change, &mut before);
         }
         // This run may be interrupted too, before it has removed what an earlier one has left.
         let mut intended = wanted.clone();
@@ -114,12 +110,6 @@ impl HostPlan {
     pub fn interrupts(&self) -> bool {
         self.items.iter().any(|item| item.change.kind == ChangeKind::Restart)
     }
-}
-
-/// Timers of earlier releases start these scripts until systemd has loaded the new units, so they are removed last.
-fn is_replaced_script(id: &str) -> bool {
-    let name = id.strip_prefix("file /usr/local/lib/pgha/");
-    matches!(name, Some("archive-check" | "backup" | "backup-requests" | "each-repository" | "take-backup"))
 }
 
 /// Whether the host loses a service that the other hosts depend on until they are reconfigured.

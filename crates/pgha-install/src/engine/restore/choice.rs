@@ -57,9 +57,6 @@ pub(crate) fn candidates<'m, 'a>(
 
 /// The error completes a sentence that starts with the member's name.
 fn rank(member: &MemberState, intent: Intent<'_>, is_only_choice: bool) -> Result<Rank, String> {
-    if member.is_outdated {
-        return Err("runs a release that cannot restore; upgrade it with `pgha-install INVENTORY`".to_owned());
-    }
     if let Some(error) = &member.error {
         return Err(format!("cannot report its copies: {error}"));
     }

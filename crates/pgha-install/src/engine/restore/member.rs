@@ -19,8 +19,6 @@ use crate::ssh::SshError;
 const STEP: &str = "inspect the member";
 const TIMEOUT: Duration = Duration::from_secs(60);
 const AGENT_TIMEOUT: Duration = Duration::from_secs(3);
-/// The exit status of an agent that has no `restore` command.
-const USAGE: u32 = 2;
 
 /// What a member does for the cluster, in the order of preference for a restore.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,8 +46,6 @@ pub(crate) struct MemberState {
     pub(crate) is_paused: bool,
     pub(super) nofailover: bool,
     pub(super) is_delayed: bool,
-    /// Its release does not know restores.
-    pub(crate) is_outdated: bool,
     /// Why its copy cannot be read.
     pub(super) error: Option<String>,
     pub(crate) copies: Copies,
@@ -91,10 +87,9 @@ async fn inspect<'a>(hosts: &Hosts<'_>, remote: &'a Remote<'a>) -> Result<Member
         return Err(Failure { hint: Some(hint.to_owned()), ..remote.failure(STEP, cause) });
     }
     let (output, mut state) = (output?, state.map_err(|error| remote.broken(STEP, &error))?);
-    match (output.status, Copies::parse(&output.stdout)) {
-        (USAGE, _) => state.is_outdated = true,
-        (_, Some(copies)) => state.copies = copies,
-        (_, None) => state.error = Some(output.error_summary()),
+    match Copies::parse(&output.stdout) {
+        Some(copies) => state.copies = copies,
+        None => state.error = Some(output.error_summary()),
     }
     state.nofailover = MemberTags::from(&remote.host.tags).nofailover();
     state.is_delayed = remote.host.tags.is_delayed();

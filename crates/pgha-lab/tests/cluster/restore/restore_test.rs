@@ -1,6 +1,6 @@
 //! The restore test passes for an intact repository, and fails for a damaged file and for a missing segment.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use pgha_lab::cluster::Cluster;
 use pgha_lab::wait::until;
 
@@ -28,7 +28,8 @@ pub(crate) fn passes_and_fails(site: &Site<'_>) -> Result<String> {
 fn check_reports(site: &Site<'_>, cluster: &Cluster<'_>, has_passed: bool) -> Result<()> {
     let status = site.status()?.text;
     ensure!(status.contains(if has_passed { "restore test passed" } else { "restore test FAILED" }), "{status}");
-    let test = &catalog(cluster)?["restore_test"];
+    let catalog = catalog(cluster)?;
+    let test = catalog["restore_tests"].as_array().and_then(|tests| tests.last()).context("no restore test")?;
     ensure!(test["duration_seconds"].is_u64() && test["failure"].is_null() == has_passed, "{test}");
     let primary = cluster.host(&cluster.await_complete(LIMIT)?.primary)?;
     until("the finding and the metric of the restore test", LIMIT, || {

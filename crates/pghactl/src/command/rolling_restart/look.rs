@@ -1,9 +1,6 @@
 //! One look at the whole cluster: the view of the agent that knows it best, and what each member's agent says.
 
-use std::collections::BTreeMap;
-
 use pgha_client::{Client, ClientError};
-use pgha_core::postgres::parameters::value::parse_int;
 use pgha_core::wire::rest::{Lag, MemberView, PatroniStatus, PghaStatus, ViewRole, Xlog};
 use pgha_core::wire::{ClusterConfig, MemberState, SynchronousMode};
 
@@ -63,14 +60,6 @@ fn is_synchronous(members: &[MemberView], answers: &[Result<Answer, String>]) ->
     config.is_some_and(|it| it.settings().synchronous_mode != SynchronousMode::Off)
 }
 
-/// What the cluster's settings ask for; agents of older versions do not say what their member's own make of it.
-fn numbers(config: &ClusterConfig) -> BTreeMap<String, u64> {
-    let number = |value: &str| u64::try_from(parse_int(value, None).ok()?).ok();
-    let parameters = config.settings().parameters.iter();
-    // Names of settings have no case in Postgres.
-    parameters.filter_map(|(name, value)| Some((name.to_ascii_lowercase(), number(value)?))).collect()
-}
-
 /// Such a standby leader cannot stream, which must not block the maintenance of its site.
 fn lacks_source(status: &PghaStatus) -> bool {
     matches!(status.code.as_str(), "awaiting_source" | "source_diverged" | "site_fenced")
@@ -106,8 +95,7 @@ fn described(member: &MemberView, answer: &Result<Answer, String>) -> Member {
     }
 }
 
-fn reported((status, about, config): &Answer) -> Report {
-    let wanted = &about.wanted_capacity;
+fn reported((status, about, _): &Answer) -> Report {
     Report {
         is_running: status.state == MemberState::Running,
         is_streaming: status.replication_state.as_deref() == Some("streaming"),
@@ -116,29 +104,7 @@ fn reported((status, about, config): &Answer) -> Report {
         started: status.postmaster_start_time.clone(),
         can_lead: about.can_lead,
         capacity: about.capacity.clone(),
-        wanted: if wanted.is_empty() { numbers(config) } else { wanted.clone() },
+        wanted: about.wanted_capacity.clone(),
         reason: about.reason.clone(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_member_says_what_is_asked_of_it_and_for_an_older_agent_the_settings_do() {
-        let wanted = |more: &str| {
-            let status = PatroniStatus::parse(br#"{"state":"running","role":"primary"}"#);
-            let about =
-                format!(r#"{{"name":"a","reason":"","code":"","since":"2026-01-01T10:00:00Z","watchdog":""{more}}}"#);
-            let config = br#"{"postgresql":{"parameters":{"Max_Connections":200.0,"jit":"on"}}}"#;
-            let answer = (status, PghaStatus::parse(about.as_bytes()), ClusterConfig::parse(config));
-            reported(&(answer.0.unwrap(), answer.1.unwrap(), answer.2.unwrap())).wanted
-        };
-        assert_eq!(wanted(""), [("max_connections".to_owned(), 200)].into());
-        assert_eq!(
-            wanted(r#","wanted_capacity":{"max_connections":300}"#),
-            [("max_connections".to_owned(), 300)].into()
-        );
     }
 }

@@ -75,8 +75,7 @@ export function showBackups({ backups, members, now }) {
   if (backups.state === "loading") return show("backups", el("p.empty", icon("busy"), "Reading the repositories."));
   const { errors, count, newest, window, listed_at: listedAt } = backups.repositories;
   const { spans, gaps } = window ?? { spans: [], gaps: [] };
-  // During an upgrade, the answer may come from an agent that reports only the newest test.
-  const tests = backups.restore_tests?.length ? backups.restore_tests : [backups.restore_test];
+  const tests = backups.restore_tests.length > 0 ? backups.restore_tests : [null];
   const findings = new Set(members.flatMap(({ agent }) => agent.findings ?? []).map(({ code }) => code));
   const isUnreadable = errors.length > 0 && count === 0;
   const tiles = isUnreadable

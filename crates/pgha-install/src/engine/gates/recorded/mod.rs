@@ -1,15 +1,9 @@
-//! Responses recorded from real agents, for tests: each file is named after the commit of a release.
+//! Responses recorded from real agents of version 1.0.0, for tests.
 
 use std::collections::BTreeMap;
 
 use pgha_core::wire::{ClusterView, PatroniStatus, PghaStatus};
 use serde::Deserialize;
-
-const VERSIONS: [(&str, &str); 3] = [
-    ("d199420", include_str!("d199420.json")),
-    ("ee7ee44", include_str!("ee7ee44.json")),
-    ("23d0fc10", include_str!("23d0fc10.json")),
-];
 
 /// The status codes of the health checks and the bodies of the status documents, by path.
 #[derive(Deserialize)]
@@ -22,9 +16,8 @@ pub(super) struct Responses {
     pub(super) cluster: ClusterView,
 }
 
-/// The responses of a member in this state, oldest version first. d199420 has no findings, and so no `refused_settings`.
-pub(super) fn in_state(state: &str) -> Vec<(&'static str, Responses)> {
-    let versions = VERSIONS.into_iter().skip(usize::from(state == "refused_settings"));
-    let states = |text| serde_json::from_str::<BTreeMap<String, Responses>>(text).unwrap();
-    versions.map(|(version, text)| (version, states(text).remove(state).unwrap())).collect()
+/// The responses of a member in this state.
+pub(super) fn in_state(state: &str) -> Responses {
+    let mut states: BTreeMap<String, Responses> = serde_json::from_str(include_str!("23d0fc10.json")).unwrap();
+    states.remove(state).unwrap()
 }
