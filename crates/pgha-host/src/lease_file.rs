@@ -21,7 +21,7 @@ use crate::postmaster::Postmaster;
 pub struct GuardedLease {
     /// From here on PostgreSQL must be frozen or dead.
     pub fence_at: Instant,
-    /// From here on it must be dead. An agent that cannot resume a frozen server omits it, which makes it `fence_at`.
+    /// From here on it must be dead. If it is unreadable, it is `fence_at`.
     pub kill_at: Instant,
     /// The agent has armed the watchdog for this lease, so a frozen server may continue.
     pub thaw: bool,

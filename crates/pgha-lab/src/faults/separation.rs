@@ -59,7 +59,7 @@ pub fn await_separation(cluster: &Cluster<'_>) -> Result<bool> {
     Ok(true)
 }
 
-/// Patroni and older releases lack the unit.
+/// Patroni lacks the unit.
 fn is_installed(cluster: &Cluster<'_>) -> Result<bool> {
     Ok(cluster.host(DATABASES[0])?.exec(&format!("test -e /etc/systemd/system/{UNIT}"))?.success())
 }
