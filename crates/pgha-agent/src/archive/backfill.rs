@@ -4,9 +4,9 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{io, iter};
 
 use jiff::{SignedDuration, Timestamp};
 use pgha_core::config::Config;
@@ -47,7 +47,8 @@ pub(crate) async fn run(config: &Config, usable: Usable<'_>) -> anyhow::Result<(
     }
     match missing(&listing, Timestamp::now()).into_keys().find(|segment| lacked.contains_key(segment)) {
         Some(segment) => anyhow::bail!("{segment} has not arrived"),
-        None => Ok(()),
+        None if usable.skips_any() => Ok(()),
+        None => Ok(usable.set_rejecting(None)?),
     }
 }
 
@@ -69,7 +70,12 @@ async fn archive_again(
         archive_status::mark_ready(data_dir, &name)?;
     }
     let batch = usize::try_from(BATCH_BYTES / listing.segment_size.bytes())?.max(1);
-    for segments in missing.chunks(batch).take_while(|_| !usable.skips_any()) {
+    // One segment shows whether a repository is still full.
+    let (first, rest) = missing.split_at(missing.len().min(1));
+    for segments in iter::once(first).chain(rest.chunks(batch)) {
+        if usable.skips_any() {
+            break;
+        }
         let mut added = Vec::new();
         for (segment, source) in segments {
             let (name, partial) = (segment.to_string(), wal.join("pgha-backfill"));

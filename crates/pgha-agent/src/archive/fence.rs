@@ -1,5 +1,5 @@
 //! Decides where a host may archive: `archive_command` first asks the archive whether this host still belongs to its cluster, and
-//! which repositories are up.
+//! which repositories are up. One that responds but rejects the WAL, because it is full, is found by pushing without it.
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
@@ -11,8 +11,10 @@ use anyhow::{Context as _, anyhow, bail};
 use futures_util::future::join;
 use pgha_core::types::time::{Instant, Millis};
 use pgha_host::clock;
+use rand::seq::SliceRandom as _;
 
 use super::directory;
+use super::fetch::ARCHIVE_DUPLICATE_ERROR;
 use super::info::Pgbackrest;
 use super::lost_hosts::check_directory;
 use super::s3::bucket;
@@ -46,7 +48,7 @@ pub(crate) struct Push {
     arguments: Vec<OsString>,
 }
 
-/// Runs pgBackRest for the repositories that are up, unless this host is superseded.
+/// Runs pgBackRest for the repositories that take the file, unless this host is superseded.
 pub(crate) fn push(push: &Push) -> anyhow::Result<()> {
     let pgbackrest = Pgbackrest { stanza: &push.stanza, config: &push.pgbackrest_config };
     let ask = || -> anyhow::Result<()> {
@@ -57,24 +59,49 @@ pub(crate) fn push(push: &Push) -> anyhow::Result<()> {
             _ => Ok(()),
         }
     };
+    let usable = Usable { config: pgbackrest.config, directory: &push.run_dir };
     let command = || {
-        let config = Usable { config: pgbackrest.config, directory: &push.run_dir }.current();
         let mut command = Command::new("pgbackrest");
-        command.arg(format!("--config={}", config.display())).arg(format!("--stanza={}", pgbackrest.stanza));
+        command.arg(format!("--config={}", usable.current().display())).arg(format!("--stanza={}", pgbackrest.stanza));
         command.args(&push.arguments);
         command
     };
     if !is_confirmed(&push.run_dir) {
         ask()?;
     }
-    if usable::configured(pgbackrest.config).len() > 1 {
-        if command().status().context("cannot run pgbackrest")?.success() {
-            return Ok(());
-        }
-        // A repository may have gone down since the last answer.
-        ask()?;
+    if usable::configured(pgbackrest.config).len() < 2 {
+        return Err(command().exec()).context("cannot run pgbackrest");
     }
-    Err(command().exec()).context("cannot run pgbackrest")
+    let run = || command().status().context("cannot run pgbackrest");
+    if run()?.success() {
+        return Ok(());
+    }
+    // A repository may have gone down since the last answer.
+    ask()?;
+    let mut status = run()?;
+    // WAL that conflicts with one repository must not enter another.
+    if !status.success() && status.code() != Some(ARCHIVE_DUPLICATE_ERROR) {
+        for number in suspects(pgbackrest)? {
+            usable.set_rejecting(Some(number)).context("cannot skip a repository")?;
+            ask()?;
+            status = run()?;
+            if status.success() {
+                break;
+            }
+        }
+    }
+    // PostgreSQL's log ends with pgBackRest's error, which the finding quotes.
+    std::process::exit(status.code().unwrap_or(1))
+}
+
+/// The repositories that respond, if there are several. Every push fails while pgBackRest's asynchronous process is still busy with
+/// an earlier one, so the last suspect stays skipped for PostgreSQL's next attempt, and the order is random.
+fn suspects(pgbackrest: Pgbackrest<'_>) -> anyhow::Result<Vec<u32>> {
+    let (all, system) = (usable::configured(pgbackrest.config), control::system_id(Path::new(".")).ok());
+    let down = runtime::new()?.block_on(usable::find_unusable(pgbackrest, all.clone(), system));
+    let mut responding: Vec<u32> = all.difference(&down).copied().collect();
+    responding.shuffle(&mut rand::rng());
+    Ok(if responding.len() > 1 { responding } else { Vec::new() })
 }
 
 /// Archives into a directory unless the host with the record `lost_hosts` is superseded.

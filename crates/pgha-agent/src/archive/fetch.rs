@@ -22,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(150);
 /// Exit statuses of `pgbackrest archive-get`.
 const NOT_FOUND: i32 = 1;
 const FILE_READ_ERROR: i32 = 42;
-const ARCHIVE_DUPLICATE_ERROR: i32 = 45;
+pub(super) const ARCHIVE_DUPLICATE_ERROR: i32 = 45;
 
 /// What the archive has under a name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! Leaves the repositories that are down out of pgBackRest's configuration.
+//! Leaves the repositories that are down or full out of pgBackRest's configuration.
 //!
 //! `archive-push` fails unless every repository takes the file, and `archive-get` first waits for each one. Neither has an option
 //! that skips a repository, so they get a copy of the configuration without it. The copy exists only while one is skipped.
@@ -17,6 +17,9 @@ use super::info::Pgbackrest;
 
 /// A repository that is slower gets its WAL later.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long a repository that has rejected WAL is skipped. It outlasts the minute for which a failing archiver sleeps.
+const REJECTION: Duration = Duration::from_secs(75);
 
 /// The N of each `repoN` option. Running pgBackRest would contact the repositories, and it reports an unreadable file.
 pub(crate) fn configured(config: &Path) -> BTreeSet<u32> {
@@ -77,10 +80,15 @@ impl<'a> Usable<'a> {
         &configured(self.config) - &configured(&self.current())
     }
 
-    /// Skips these repositories and no others. If that would leave none, all stay, so that pgBackRest reports the causes.
-    pub(crate) fn skip(self, repositories: &BTreeSet<u32>) -> io::Result<()> {
-        let all = configured(self.config);
-        if all.is_disjoint(repositories) || all.is_subset(repositories) {
+    /// Skips the repositories that are `down`, and one that has just rejected WAL unless it is the last. If all are down, all stay,
+    /// so that pgBackRest reports the causes.
+    pub(crate) fn skip(self, down: &BTreeSet<u32>) -> io::Result<()> {
+        let (all, mut repositories) = (configured(self.config), down.clone());
+        let age = self.rejection().metadata().and_then(|file| file.modified()).ok().and_then(|at| at.elapsed().ok());
+        if age.is_some_and(|age| age < REJECTION) && all.difference(down).count() > 1 {
+            repositories.extend(self.rejecting());
+        }
+        if all.is_disjoint(&repositories) || all.is_subset(&repositories) {
             return files::remove(&self.copy());
         }
         let text = fs::read_to_string(self.config)?;
@@ -97,6 +105,23 @@ impl<'a> Usable<'a> {
 
     fn record(self) -> PathBuf {
         self.directory.join("repository-skipped")
+    }
+
+    /// The repository that has rejected WAL and has not caught up since.
+    pub(crate) fn rejecting(self) -> Option<u32> {
+        fs::read_to_string(self.rejection()).ok()?.parse().ok()
+    }
+
+    /// It takes effect with the next [`Self::skip`].
+    pub(crate) fn set_rejecting(self, repository: Option<u32>) -> io::Result<()> {
+        match repository {
+            Some(number) => fs::write(self.rejection(), number.to_string()),
+            None => files::remove(&self.rejection()),
+        }
+    }
+
+    fn rejection(self) -> PathBuf {
+        self.directory.join("repository-rejecting")
     }
 }
 
@@ -117,5 +142,10 @@ mod tests {
             usable.skip(&[13].into()).and_then(|()| usable.skip(&skipped)).unwrap();
             assert_eq!((usable.current(), usable.skipped()), (config.clone(), BTreeSet::new()), "{skipped:?}");
         }
+
+        usable.set_rejecting(Some(1)).and_then(|()| usable.skip(&BTreeSet::new())).unwrap();
+        assert_eq!(usable.skipped(), [1].into());
+        usable.skip(&[13].into()).unwrap();
+        assert_eq!(usable.skipped(), [13].into(), "the last one that responds stays");
     }
 }

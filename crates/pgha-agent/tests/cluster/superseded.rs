@@ -1,8 +1,9 @@
-//! Old hosts that return after a takeover of their repository or a recovery.
+//! Old hosts that return after a takeover of their repository or a recovery, and a repository that is skipped.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use super::archive::CURRENT_SEGMENT;
 use super::archive_backlog::fill_segments;
@@ -88,6 +89,28 @@ async fn a_former_owner_archives_nothing_and_stops() {
     fs::set_permissions(&owner, Permissions::from_mode(0o600)).unwrap();
     world.await_primary(&[], 2 * SOON).await;
     bucket.segment(&segment).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_repository_that_rejects_wal_holds_up_no_other_and_gets_it_later() {
+    if !world::is_possible() {
+        return;
+    }
+    let (mut world, first, bucket, _) = owner_of_a_bucket().await;
+    let archived = bucket.segment(&fill_segments(&mut world, "one", 1).await[0]).await;
+    let set_mode = |mode| fs::set_permissions(archived.parent().unwrap(), Permissions::from_mode(mode)).unwrap();
+    set_mode(0o500);
+    let segments = fill_segments(&mut world, "one", 2).await;
+    // The archiver reaches the second one only after the first has succeeded.
+    first.segment(&segments[1]).await;
+    let rejection = world.member("one").dir.join("run/repository-rejecting");
+    assert_eq!(fs::read_to_string(&rejection).unwrap(), "2");
+    assert!(!has(&bucket.path, &segments[0]));
+
+    set_mode(0o750);
+    fs::File::open(&rejection).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
+    wait_while!(rejection.exists(), 2 * SOON, "{}", world.logs());
+    assert!(segments.iter().all(|segment| has(&bucket.path, segment)), "{}", world.logs());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -219,6 +219,7 @@ pub(crate) fn repositories() -> Group {
         Section::new("s3-restore-tests", s3::restore_tests).after("add-s3"),
         Section::new("s3-former-owner", former_owner::leaves_backups_alone).after("add-s3"),
         Section::new("s3-outage", s3::outage).after("add-s3"),
+        Section::new("full-beside-s3", archiving::full_beside_s3).after("add-s3"),
         Section::new("every-host-lost", s3::every_host_lost).after("add-s3"),
         Section::new("s3-alone", s3::alone).after("add-s3"),
         Section::new("staging-clone", staging::clone).after("add-s3"),

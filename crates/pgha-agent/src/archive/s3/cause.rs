@@ -38,7 +38,8 @@ pub(super) fn explain(output: &str) -> String {
         }
         None if has(&["unable to load info file"]) => {
             "its files cannot be read, so archive.s3.encrypt or repository_passphrase in the secrets file differs from \
-             when it was created: restore both, or choose another archive.s3.path"
+             when it was created: restore both, or choose another archive.s3.path. If it belongs to a cluster whose hosts \
+             are all lost, add --take-over-repository"
                 .to_owned()
         }
         None => error.to_owned(),

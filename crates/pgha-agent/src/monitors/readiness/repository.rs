@@ -42,6 +42,8 @@ const BACKFILL_INTERVAL: Duration = Duration::from_secs(2);
 const SKIPPED: &str = "it gets no WAL, because it responds too slowly or its stanza is that of another database; after a \
                        major upgrade, run `pgha-install upgrade --major` again";
 
+const REJECTING: &str = "it does not accept WAL, as when its disk is full; PostgreSQL's log has the error";
+
 /// A finding, and how long it must last before it is reported.
 type Problem = (Finding, Duration);
 
@@ -125,7 +127,8 @@ async fn check_repositories(context: &Context, stanza: &str, config: &Path, is_p
         Err(error) => return unusable(format!("{error:#}"), BRIEF),
     };
     let is_alone = repositories.len() == 1;
-    let skipped = Usable { config, directory: &context.config.run_dir }.skipped();
+    let usable = Usable { config, directory: &context.config.run_dir };
+    let (skipped, rejecting) = (usable.skipped(), usable.rejecting().filter(|_| is_primary && !is_alone));
     // An unreadable repository gets no WAL, so it comes first.
     repositories.sort_by_key(|(_, contents)| contents.is_ok());
     // It must not hide a worse problem of the next repository.
@@ -137,6 +140,7 @@ async fn check_repositories(context: &Context, stanza: &str, config: &Path, is_p
             Ok(contents) if contents == Contents::default() && !may_be_empty => {
                 unusable(format!("{name}{empty}"), INSTALLATION)
             }
+            Ok(_) if rejecting == Some(number) => unusable(format!("{name}{REJECTING}"), BRIEF),
             Ok(_) if skipped.contains(&number) && !may_be_empty => unusable(format!("{name}{SKIPPED}"), INSTALLATION),
             Ok(contents) if is_primary => {
                 if let Err(error) = current_history::requeue_if_missing(context, number).await {

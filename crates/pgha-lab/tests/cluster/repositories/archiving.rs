@@ -89,11 +89,9 @@ fn cpu_time() -> Result<Duration> {
     Ok(Duration::from_millis(10 * hundredths))
 }
 
-/// WAL waits on the primary while the repository is full, and a switchover goes ahead.
-pub(crate) fn full_repository(site: &Site<'_>) -> Result<String> {
-    let cluster = &site.cluster()?;
+/// Runs `work` while the repository on the archive host is full. Its check stays stopped.
+fn while_full(cluster: &Cluster<'_>, work: impl FnOnce() -> Result<String>) -> Result<String> {
     let host = cluster.host(BALANCER)?;
-    let members = cluster.await_complete(LIMIT)?;
     archived(cluster)?;
     // A file system without free blocks covers the WAL directory. The server's mount namespace receives it at the restart.
     let directory = host.run("ls --directory /var/lib/pgbackrest/archive/main/*-1")?;
@@ -103,7 +101,16 @@ pub(crate) fn full_repository(site: &Site<'_>) -> Result<String> {
          && mount --types tmpfs --options size=4k,uid=$(id -u postgres) full {directory} \
          && head --bytes=4096 /dev/zero > {directory}/ballast && systemctl restart pgha-pgbackrest"
     ))?;
-    let during_outage = || {
+    let outcome = work();
+    host.run(&format!("umount {directory} && systemctl restart pgha-pgbackrest"))?;
+    outcome
+}
+
+/// WAL waits on the primary while the only repository is full, and a switchover goes ahead.
+pub(crate) fn full_repository(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
+    let members = cluster.await_complete(LIMIT)?;
+    let segment = while_full(cluster, || {
         let segment = write_segment(cluster, 1000)?;
         await_finding(cluster, "archiving_fails", true)?;
         let report = cluster.host("db1")?.run("pghactl why --format json")?;
@@ -111,19 +118,35 @@ pub(crate) fn full_repository(site: &Site<'_>) -> Result<String> {
         let has_crashed = release::current() == Debian::Bookworm && report.contains("process terminated unexpectedly");
         ensure!(has_crashed || report.contains("No space left on device"), "the cause is missing: {report}");
         cluster.host("db1")?.run("pghactl switchover --yes")?;
-        anyhow::Ok(segment)
-    };
-    let segment = during_outage();
-    host.run(&format!("umount {directory} && systemctl restart pgha-pgbackrest"))?;
-    let segment = segment?;
+        Ok(segment)
+    })?;
     let successor = cluster.await_complete(LIMIT)?.primary;
     ensure!(successor != members.primary, "{successor} is still the primary");
     archived(cluster)?;
     ensure_archived(cluster, 1, &segment)?;
     await_finding(cluster, "archiving_fails", false)?;
     ensure_no_gap(cluster)?;
-    host.run("systemctl start pgha-archive-check.timer")?;
+    cluster.host(BALANCER)?.run("systemctl start pgha-archive-check.timer")?;
     Ok(format!("{successor} has archived the WAL of {}", members.primary))
+}
+
+/// WAL goes on to S3 while the other repository is full, which gets it once it has room.
+pub(crate) fn full_beside_s3(site: &Site<'_>) -> Result<String> {
+    const FINDING: &str = "repo1: it does not accept WAL";
+    let cluster = &site.cluster()?;
+    cluster.await_complete(LIMIT)?;
+    let segment = while_full(cluster, || {
+        let segment = write_segment(cluster, 1000)?;
+        archived(cluster)?;
+        ensure_archived(cluster, 2, &segment)?;
+        await_finding(cluster, FINDING, true)?;
+        Ok(segment)
+    })?;
+    await_finding(cluster, FINDING, false)?;
+    ensure_archived(cluster, 1, &segment)?;
+    ensure_no_gap(cluster)?;
+    cluster.host(BALANCER)?.run("systemctl start pgha-archive-check.timer")?;
+    Ok(format!("repo1 has got {segment} later"))
 }
 
 /// The installer runs `stanza-create` while the primary's archiver may hold its lock.
