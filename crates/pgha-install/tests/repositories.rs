@@ -166,6 +166,10 @@ fn only_an_existing_bucket_or_a_key_leaves_s3_unencrypted() {
     assert!(!is_encrypted(&config(&changed, Some(plain.clone()))));
     assert!(is_encrypted(&config(&blueprint(&format!("{DEFAULT_S3}path = '/new'"), keys), Some(plain))));
 
+    // A run that ends before its claim has not saved the passphrase, and has encrypted nothing with it.
+    let interrupted = BTreeMap::from([("db1".to_owned(), with_config(&config(&default, None)))]);
+    assert!(preflight::check(&default, &interrupted).refusals.iter().all(|it| !it.what.contains("passphrase")));
+
     // After the loss of every host, only the secrets file tells.
     let mut with_passphrase = blueprint(DEFAULT_S3, CREDENTIALS);
     (default.claim.takes_over, with_passphrase.claim.takes_over) = (true, true);

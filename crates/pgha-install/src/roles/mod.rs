@@ -38,7 +38,7 @@ pub(crate) use package_sources::lookup::source_query;
 pub(crate) use package_sources::repository::PACKAGED_KEY as PACKAGED_REPOSITORY_KEY;
 pub(crate) use pgbackrest::numbers::numbered as numbered_repositories;
 pub(crate) use pgbackrest::only_copies;
-pub(crate) use pgbackrest::s3::encrypts_bucket;
+pub(crate) use pgbackrest::s3::needs_passphrase;
 pub use pgbouncer::lookup::LookupChange;
 pub use postgres::hba::warnings::access_warnings;
 pub(crate) use postgres::installed::{member_has_moved, member_has_returned};

@@ -12,7 +12,7 @@ use crate::host::remote::Remote;
 use crate::host::script::{self, Script};
 use crate::output::event::Failure;
 use crate::resource::Change;
-use crate::roles::Phase;
+use crate::roles::{Phase, needs_passphrase};
 
 /// The cause of a step that was skipped after Ctrl-C.
 pub(super) const INTERRUPTED: &str = "not started: the run was interrupted";
@@ -21,6 +21,10 @@ impl Run<'_> {
     /// Applies a host's changes of one phase.
     pub(crate) async fn host(&self, phase: Phase, remote: &Remote<'_>, plan: &HostPlan) -> Result<(), Failure> {
         for item in plan.in_phase(phase) {
+            if needs_passphrase(&item.id, self.blueprint, self.facts) {
+                let saved = self.blueprint.secrets.confirm_passphrase();
+                saved.map_err(|error| remote.failure("save the secrets file", error.to_string()))?;
+            }
             self.step(remote, &item.change).await?;
         }
         Ok(())

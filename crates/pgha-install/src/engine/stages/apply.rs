@@ -16,7 +16,7 @@ use crate::host::run_log;
 use crate::inventory::pairing;
 use crate::output::event::Failure;
 use crate::output::status::RunRecord;
-use crate::roles::{Blueprint, encrypts_bucket};
+use crate::roles::Blueprint;
 
 /// Saves the credentials locally and records the run on the hosts. The result applies the plan and verifies the cluster.
 pub(crate) async fn begin_apply<'a>(
@@ -25,7 +25,7 @@ pub(crate) async fn begin_apply<'a>(
     plan: &'a Plan,
 ) -> Result<Run<'a>, Outcome> {
     let Hosts { blueprint, options, reporter, ref remotes, .. } = *hosts;
-    save_credentials(blueprint, facts, plan).map_err(|cause| {
+    save_credentials(blueprint, plan).map_err(|cause| {
         hosts.fail(Failure { host: None, step: "save the secrets file".to_owned(), cause, hint: None })
     })?;
     let entry = run_log::entry(options.operator, options.verb);
@@ -46,12 +46,9 @@ pub(crate) async fn begin_apply<'a>(
     })
 }
 
-fn save_credentials(blueprint: &Blueprint, facts: &BTreeMap<String, Facts>, plan: &Plan) -> Result<(), String> {
+fn save_credentials(blueprint: &Blueprint, plan: &Plan) -> Result<(), String> {
     let saved = blueprint.secrets.save().and_then(|()| blueprint.secrets.mark_pending(&plan.database.passwords));
     saved.map_err(|error| error.to_string())?;
-    if encrypts_bucket(blueprint, facts) {
-        blueprint.secrets.confirm_passphrase().map_err(|error| error.to_string())?;
-    }
     pairing::record(&blueprint.cluster)?;
     blueprint.pki.save().map_err(|error| error.to_string())
 }

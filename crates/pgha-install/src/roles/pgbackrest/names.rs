@@ -15,6 +15,8 @@ pub(super) const BACKUP_CONFIG: &str = "/etc/pgbackrest/backup.conf";
 pub(super) const REPOSITORY: &str = "/var/lib/pgbackrest";
 /// The ID of the command that creates the stanza.
 pub(super) const STANZA_COMMAND: &str = "stanza";
+/// The ID of the command that claims the S3 repository.
+pub(super) const CLAIM_COMMAND: &str = "claim-repository";
 /// Holds the cluster's owner ID. Like the data, it outlasts an uninstallation.
 pub(in crate::roles) const OWNER_DIRECTORY: &str = "/var/lib/pgha-repository";
 pub(super) const OWNER_FILE: &str = "/var/lib/pgha-repository/owner";

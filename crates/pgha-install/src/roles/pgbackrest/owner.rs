@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::names::{CONFIG, OWNER_DIRECTORY, OWNER_FILE};
+use super::names::{CLAIM_COMMAND, CONFIG, OWNER_DIRECTORY, OWNER_FILE};
 use super::numbers;
 use super::repository::installed_value;
 use crate::host::content::Content;
@@ -27,7 +27,7 @@ pub(super) fn add(context: &HostContext<'_>, s3: &S3, steps: &mut StepBuilder) {
     steps.add(Phase::Prepare, Command::new("owner-id", "store the cluster's owner ID", script, move |_, _| is_new));
 
     // Facts cannot see the bucket. This record lets later runs proceed while the object store is down.
-    let record = record("s3-claim", s3);
+    let record = claim_record(s3);
     let script = format!("{} && install -D --mode=600 /dev/null {record}", command(context, s3, "claim", CONFIG));
     let takes_over = context.blueprint.claim.takes_over;
     let is_needed = takes_over || is_new || !context.facts.files.contains_key(&record);
@@ -36,7 +36,7 @@ pub(super) fn add(context: &HostContext<'_>, s3: &S3, steps: &mut StepBuilder) {
     });
     let condition = if takes_over { "" } else { " (the run stops if it belongs to another cluster)" };
     let summary = format!("claim the repository {location}{condition}");
-    let claim = Command::new("claim-repository", summary, script, move |_, _| is_needed);
+    let claim = Command::new(CLAIM_COMMAND, summary, script, move |_, _| is_needed);
     steps.add(Phase::Services, claim.reads_files([record]).risks(loss).timeout(Duration::from_secs(120)));
 }
 
@@ -64,6 +64,14 @@ pub(super) fn command(context: &HostContext<'_>, s3: &S3, verb: &str, config: &s
 /// A file on the archive host that records that the stanza was created at this location.
 pub(super) fn stanza_record(s3: &S3) -> String {
     record("s3-stanza", s3)
+}
+
+fn claim_record(s3: &S3) -> String {
+    record("s3-claim", s3)
+}
+
+pub(super) fn has_claimed(facts: &Facts, s3: &S3) -> bool {
+    facts.files.contains_key(&claim_record(s3))
 }
 
 fn record(kind: &str, s3: &S3) -> String {

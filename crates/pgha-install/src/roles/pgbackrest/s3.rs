@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::names::{CONFIG, S3_CA_FILE};
+use super::names::{CLAIM_COMMAND, CONFIG, S3_CA_FILE, STANZA_COMMAND};
 use super::repository::installed_value;
 use super::{numbers, owner};
 use crate::credentials::secrets::{S3_ACCESS_KEY, S3_SECRET_KEY};
@@ -14,10 +14,16 @@ use crate::roles::descriptor::{Findings, Refusal};
 use crate::roles::steps::StepBuilder;
 
 /// Whether the cluster has an S3 repository that is encrypted. pgBackRest cannot convert an existing one.
-pub(crate) fn encrypts_bucket(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> bool {
+pub(super) fn encrypts_bucket(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> bool {
     let Some(s3) = blueprint.cluster.s3() else { return false };
     let may_exist = blueprint.claim.takes_over || all.values().any(|facts| owner::may_have_used(facts, s3));
     s3.encrypt.or_else(|| installed_encryption(s3, all)).unwrap_or(!may_exist || blueprint.secrets.knows_passphrase())
+}
+
+/// Whether the plan's item `id` begins to use an encrypted bucket. Only then is a generated passphrase saved: it is the sign of an
+/// encrypted bucket once all hosts are lost, and an earlier check may still find an unencrypted one.
+pub(crate) fn needs_passphrase(id: &str, blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> bool {
+    matches!(id.strip_prefix("command "), Some(CLAIM_COMMAND | STANZA_COMMAND)) && encrypts_bucket(blueprint, all)
 }
 
 /// `None` if no host is configured for this location.
@@ -35,7 +41,10 @@ pub(super) fn check_encryption(blueprint: &Blueprint, all: &BTreeMap<String, Fac
              encrypted one; archive.s3.encrypt = false ends this note",
             s3.location()
         ));
-    } else if installed_encryption(s3, all).is_some() && !blueprint.secrets.knows_passphrase() {
+    } else if installed_encryption(s3, all).is_some()
+        && all.values().any(|facts| owner::has_claimed(facts, s3))
+        && !blueprint.secrets.knows_passphrase()
+    {
         let what =
             format!("the S3 repository is encrypted, but {} lacks its passphrase", blueprint.secrets.path().display());
         let help = "`pgha-install reclaim INVENTORY` gets it back from the hosts".to_owned();

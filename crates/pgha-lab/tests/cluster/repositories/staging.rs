@@ -30,6 +30,7 @@ pub(crate) fn clone(site: &Site<'_>) -> Result<String> {
         anyhow::Ok(())
     };
     refused("belongs to another cluster")?;
+    without_passphrase(site, || refused("--take-over-repository"))?;
 
     let passphrase = pgha_lab::cluster::secret(&site.secrets(), "repository_passphrase")?;
     let secrets = format!(
@@ -63,6 +64,18 @@ pub(crate) fn clone(site: &Site<'_>) -> Result<String> {
     let after = checksums(cluster)?;
     ensure!(after == before, "production's repository has changed from\n{before}\nto\n{after}");
     Ok(format!("{} files of production are unchanged", after.lines().count()))
+}
+
+/// A refused `run` with the default encryption must store no passphrase, or a takeover would expect an encrypted repository.
+fn without_passphrase(site: &Site<'_>, run: impl FnOnce() -> Result<()>) -> Result<()> {
+    let (inventory, secrets) = (fs::read_to_string(site.inventory())?, fs::read_to_string(site.secrets())?);
+    let others = secrets.lines().filter(|line| !line.starts_with("repository_passphrase"));
+    fs::write(site.secrets(), others.flat_map(|line| [line, "\n"]).collect::<String>())?;
+    fs::write(site.inventory(), inventory.replace("encrypt = true\n", ""))?;
+    run()?;
+    ensure!(!fs::read_to_string(site.secrets())?.contains("repository_passphrase"), "a passphrase was stored");
+    fs::write(site.inventory(), inventory)?;
+    Ok(fs::write(site.secrets(), secrets)?)
 }
 
 /// Returns a time at which `customers` had its rows.
