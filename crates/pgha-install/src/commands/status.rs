@@ -90,6 +90,9 @@ pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
         for warning in warnings {
             hosts.remark(warning);
         }
+        for remark in Box::pin(stages::single_copies(hosts, &facts)).await {
+            hosts.remark(remark);
+        }
         Ok(if is_healthy { Outcome::Done(0) } else { Outcome::SomeFailed })
     });
     Box::pin(run).await

@@ -23,7 +23,7 @@ mod preflight;
 mod sources;
 
 pub(crate) use apply::begin_apply;
-pub(crate) use backups::require_other_copies;
+pub(crate) use backups::{require_other_copies, single_copies};
 pub(crate) use catalog::{add_catalog, read_catalog};
 pub(crate) use confirm::Confirmation;
 pub(crate) use connect::{connect, disconnect, lock};

@@ -1,4 +1,4 @@
-//! Refuses to take a repository out of the cluster while no other one can restore a part of its recovery window.
+//! Finds the parts of the recovery window that only one repository can restore, and refuses to take such a one out of the cluster.
 
 use std::collections::BTreeMap;
 
@@ -37,21 +37,17 @@ pub(crate) fn retiring<'a>(blueprint: &Blueprint, all: &'a BTreeMap<String, Fact
 
 /// `catalog` is what the cluster can restore before the run, and `days` the length of its recovery window.
 pub(crate) fn refusals(retiring: &[(&str, &Facts)], catalog: &Catalog, days: u32, now: Timestamp) -> Vec<Refusal> {
-    let start = now.checked_sub(SignedDuration::from_hours(24 * i64::from(days.max(1)))).unwrap_or(Timestamp::MIN);
     let is_at = |repository: &Repository, facts: &Facts| own_number(facts) == Some(repository.number);
     let remaining = catalog.repositories.iter().filter(|it| !retiring.iter().any(|(_, facts)| is_at(it, facts)));
-    let mut others: Vec<Period> = remaining.flat_map(|it| periods(it, true)).collect();
-    others.sort_by_key(|period| period.from);
+    let others = covered_by(remaining);
     let refusal = |(name, facts): &(&str, &Facts)| {
         let (from, to) = facts.backups.span()?;
         let listed = catalog.repositories.iter().find(|it| is_at(it, facts) && it.error.is_none());
         let own = listed.map_or_else(|| vec![Period { from, to, end: None }], |it| periods(it, false));
-        let recent = own.into_iter().filter(|it| it.to > start).map(|it| Period { from: it.from.max(start), ..it });
-        let (from, to) = recent.filter_map(|it| uncovered(it, &others)).min()?;
-        let (from, to) = (format_time(from), format_time(to));
+        let time = first_uncovered(own, &others, days, now)?;
         Some(Refusal {
             host: Some((*name).to_owned()),
-            what: format!("it has {}, and no other repository is known to restore {from} to {to}", describe(facts)?),
+            what: format!("it has {}, and no other repository is known to restore {time}", describe(facts)?),
             help: format!(
                 "keep the host until `pghactl backups` shows another repository that covers the last {days} days; the role \
                  `archive` gives a host one. To lose that time instead, add --abandon-backups"
@@ -59,6 +55,31 @@ pub(crate) fn refusals(retiring: &[(&str, &Facts)], catalog: &Catalog, days: u32
         })
     };
     retiring.iter().filter_map(refusal).collect()
+}
+
+/// For `status`: what the loss of each repository would take out of the recovery window, as it does beside a new one.
+pub(crate) fn remarks(catalog: &Catalog, days: u32, now: Timestamp) -> Vec<String> {
+    let remark = |own: &Repository| {
+        let others = covered_by(catalog.repositories.iter().filter(|it| it.number != own.number));
+        let time = first_uncovered(periods(own, false), &others, days, now)?;
+        Some(format!("only repo{} can restore {time}: keep it until that time is {days} days old", own.number))
+    };
+    catalog.repositories.iter().filter_map(remark).collect()
+}
+
+/// In the order of their starts.
+fn covered_by<'a>(repositories: impl Iterator<Item = &'a Repository>) -> Vec<Period> {
+    let mut all: Vec<Period> = repositories.flat_map(|it| periods(it, true)).collect();
+    all.sort_by_key(|period| period.from);
+    all
+}
+
+/// The first time of the last `days` that `own` has and `others` lack, as `… to …`.
+fn first_uncovered(own: Vec<Period>, others: &[Period], days: u32, now: Timestamp) -> Option<String> {
+    let start = now.checked_sub(SignedDuration::from_hours(24 * i64::from(days.max(1)))).unwrap_or(Timestamp::MIN);
+    let recent = own.into_iter().filter(|it| it.to > start).map(|it| Period { from: it.from.max(start), ..it });
+    let (from, to) = recent.filter_map(|it| uncovered(it, others)).min()?;
+    Some(format!("{} to {}", format_time(from), format_time(to)))
 }
 
 /// With `from_start`, each counts from the start of its first backup, which had to wait for those of the other hosts.
@@ -96,21 +117,39 @@ mod tests {
     use super::*;
     use crate::host::facts::StoredBackups;
 
+    fn day(day: i64) -> Timestamp {
+        Timestamp::from_second(day * 86_400).unwrap()
+    }
+
+    fn part(from: i64, to: i64) -> String {
+        format!("restore {} to {}", format_time(day(from)), format_time(day(to)))
+    }
+
+    fn repository(number: u32, spans: &[(i64, i64)]) -> Repository {
+        let span = |&(from, to): &(i64, i64)| Span { from: day(from), to: day(to), from_lsn: Lsn(1), to_lsn: Lsn(2) };
+        let (ancestors, spans, gaps) = (Vec::new(), spans.iter().map(span).collect(), Vec::new());
+        let windows = vec![Window { timeline: Timeline(1), ancestors, since: None, abandoned: None, spans, gaps }];
+        Repository { number, error: None, backups: Vec::new(), windows }
+    }
+
+    #[test]
+    fn the_time_before_a_new_repository_is_reported_until_it_leaves_the_window() {
+        let on = |today: i64| {
+            let repositories = vec![repository(1, &[(2, today)]), repository(3, &[(10, today)])];
+            remarks(&Catalog { repositories, ..Catalog::default() }, 7, day(today))
+        };
+        assert_eq!(on(11), [format!("only repo1 can {}: keep it until that time is 7 days old", part(4, 10))]);
+        assert_eq!(on(17), [""; 0]);
+    }
+
     #[test]
     fn a_former_archive_host_stays_until_the_others_cover_the_window() {
-        let day = |day: i64| Timestamp::from_second(day * 86_400).unwrap();
         let backups = StoredBackups { ended: vec![day(9), day(2)], archived: Some(day(10)), size: None };
         let former = Facts { backups, ..Facts::default() };
         let refused = |spans: &[(i64, i64)], today: i64| {
-            let span =
-                |&(from, to): &(i64, i64)| Span { from: day(from), to: day(to), from_lsn: Lsn(1), to_lsn: Lsn(2) };
-            let (ancestors, spans, gaps) = (Vec::new(), spans.iter().map(span).collect(), Vec::new());
-            let windows = vec![Window { timeline: Timeline(1), ancestors, since: None, abandoned: None, spans, gaps }];
-            let repositories = vec![Repository { number: 1, error: None, backups: Vec::new(), windows }];
-            let catalog = Catalog { repositories, ..Catalog::default() };
+            let catalog = Catalog { repositories: vec![repository(1, spans)], ..Catalog::default() };
             refusals(&[("old", &former)], &catalog, 7, day(today)).pop().map(|refusal| refusal.what)
         };
-        let part = |from, to| format!("restore {} to {}", format_time(day(from)), format_time(day(to)));
         let what = refused(&[(10, 11)], 11).unwrap();
         let all = format!("2 backups that restore the time from {} to {}", format_time(day(2)), format_time(day(10)));
         assert!(what.contains(&all) && what.ends_with(&part(4, 10)), "{what}");

@@ -44,6 +44,9 @@ pub(crate) fn add(site: &Site<'_>) -> Result<String> {
     ensure_no_gap(cluster)?;
     let check = site.install(&site.inventory(), &["--plan", "--check"])?;
     ensure!(check.code == Some(0), "something is left to do:\n{}", check.text);
+    let status = site.order("status", &[])?.text;
+    let is_told = status.contains("only repo1 can restore") && !status.contains("only repo2");
+    ensure!(is_told, "the time before repo2's first backup is not named:\n{status}");
     Ok(labels(cluster, 2)?.join(", "))
 }
 
