@@ -59,6 +59,7 @@ fn options(cli: &Cli) -> Options {
         keeps_backups: match cli.verb {
             None => !cli.abandon_backups,
             Some(Verb::Remove { abandon_backups, .. } | Verb::Replace { abandon_backups, .. }) => !abandon_backups,
+            Some(Verb::Recover(ref arguments)) => !arguments.abandon_backups,
             Some(_) => false,
         },
         json: cli.json,

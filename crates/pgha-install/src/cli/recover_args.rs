@@ -46,4 +46,8 @@ pub(crate) struct RecoverArgs {
     /// Make the hosts forget the other site, which is lost with its inventory or PKI directory
     #[arg(long, conflicts_with = "readmit")]
     pub(super) unpair: bool,
+
+    /// Take a surviving repository out of use even if no other one can restore a part of the recovery window
+    #[arg(long)]
+    pub(super) abandon_backups: bool,
 }

@@ -121,7 +121,7 @@ impl Workflow for Recovery<'_> {
                 }
                 let confirm = |dangers: &[String]| context.confirm(dangers);
                 let run = context.with_hosts(&blueprint, async |hosts| {
-                    retire_ensemble(hosts, lost, &answering, candidate, &confirm).await
+                    retire_ensemble(hosts, lost, &answering, candidate, context.options.keeps_backups, &confirm).await
                 });
                 Box::pin(run).await?
             }

@@ -33,6 +33,7 @@ pub(crate) async fn retire_ensemble(
     lost: &[Host],
     answering: &[&Host],
     candidate: Option<&str>,
+    keeps_backups: bool,
     confirm: &dyn Fn(&[String]) -> bool,
 ) -> Result<Outcome, Outcome> {
     let _locks = stages::lock(hosts).await?;
@@ -42,6 +43,10 @@ pub(crate) async fn retire_ensemble(
         return Ok(Outcome::Done(0));
     }
     hosts.require_none(refusals(hosts, &all, lost, answering).await)?;
+    // Moving the role `archive` can also move the second repository, which may be the only one that has survived.
+    if keeps_backups {
+        stages::require_other_copies(hosts, &all).await?;
+    }
     let mut dangers = consequences(hosts, &all, &names, candidate).await?;
     all.values_mut().for_each(retirement::anticipate);
     let mut plan = checked_plan(hosts, &all)?;
