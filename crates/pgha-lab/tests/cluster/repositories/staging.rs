@@ -30,7 +30,7 @@ pub(crate) fn clone(site: &Site<'_>) -> Result<String> {
         anyhow::Ok(())
     };
     refused("belongs to another cluster")?;
-    without_passphrase(site, || refused("--take-over-repository"))?;
+    without_passphrase(site, || refused("its files cannot be read"))?;
 
     let passphrase = pgha_lab::cluster::secret(&site.secrets(), "repository_passphrase")?;
     let secrets = format!(
