@@ -337,7 +337,16 @@ fn access_to_the_source_of_a_clone_is_separate_and_temporary() {
     let version = format!("{}/PG_VERSION", staging.cluster.data_dir());
     let done = plan_with(&staging, &[(version.as_str(), "15")], &[]);
     let left: Vec<&str> = done.items.iter().map(|item| item.id.as_str()).filter(|id| id.contains("clone")).collect();
-    assert_eq!(left, ["file /etc/pgbackrest/clone.source"]);
+    assert_eq!(left, ["file /etc/pgbackrest/clone.source", "file /etc/pgbackrest/clone.isolated"]);
+}
+
+#[test]
+fn a_clone_is_isolated_before_its_scripts_run_unless_the_inventory_allows_the_network() {
+    for (key, is_isolated) in [("", true), ("allow_network = true", false)] {
+        let plan = plan_with(&blueprint(&format!("{CLONE}{key}"), ""), &[], &[]);
+        let mut earlier = plan.items.iter().take_while(|item| item.id != "command clone");
+        assert_eq!(earlier.any(|item| item.id == "file /etc/pgbackrest/clone.isolated"), is_isolated);
+    }
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
 use crate::answer::{Answer, Lease, Primary, Uptime};
-use crate::environment::{LEASE_FILE, MEMBER_ROLES};
+use crate::environment::{IS_COPY, LEASE_FILE, MEMBER_ROLES};
 use crate::phase::{self, Phase};
 use crate::postgres;
 use crate::wait::{self, Terminated};
@@ -13,10 +13,10 @@ use crate::wait::{self, Terminated};
 static READ_UNTIL: AtomicU64 = AtomicU64::new(0);
 static FENCE_AT: AtomicU64 = AtomicU64::new(0);
 
-/// The agent, pgBackRest and the other members must be able to repair a primary that no standby confirms.
+/// The agent, pgBackRest and the other members must be able to repair a primary that no standby confirms. A copy has no lease.
 pub(crate) fn is_exempt() -> bool {
     let is_role = |variable| std::env::var_os(variable).is_some_and(|role| postgres::is_session_role(&role));
-    postgres::is_local_owner() || MEMBER_ROLES.into_iter().any(is_role)
+    postgres::is_local_owner() || MEMBER_ROLES.into_iter().any(is_role) || std::env::var_os(IS_COPY).is_some()
 }
 
 /// Whether this session does the agent's own work on slots, which waits for no standby.

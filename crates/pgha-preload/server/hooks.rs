@@ -1,7 +1,7 @@
 //! Connects PostgreSQL's hooks to the modules that handle them.
 
 use crate::postgres::{self, Hooks, Signal, TransactionEvent};
-use crate::{commit, environment, output, phase, replication};
+use crate::{commit, environment, network, output, phase, replication};
 
 pub(crate) struct Library;
 
@@ -16,6 +16,7 @@ impl Hooks for Library {
             TransactionEvent::Commits => commit::begin::<Self>(),
             TransactionEvent::Ended => {
                 commit::end();
+                network::isolate();
                 postgres::intercept_feedback::<Self>();
             }
         }

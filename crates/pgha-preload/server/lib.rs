@@ -8,13 +8,14 @@
 #[path = "../src/answer.rs"]
 mod answer;
 #[path = "../src/environment.rs"]
-#[expect(dead_code, reason = "one name is only for the agent and the installer")]
+#[expect(dead_code, reason = "some names are only for the agent and the installer")]
 mod environment;
 
 mod client;
 mod commit;
 mod hooks;
 mod log;
+mod network;
 mod output;
 mod phase;
 mod postgres;

@@ -157,6 +157,17 @@ struct SignalInfo {
     sender: c_int,
 }
 
+/// `struct sock_filter`: the operation, how many instructions a true and a false comparison skip, and the operand.
+#[repr(C)]
+pub(crate) struct Instruction(pub(crate) u16, pub(crate) u8, pub(crate) u8, pub(crate) u32);
+
+/// `struct sock_fprog`.
+#[repr(C)]
+struct Filter {
+    length: u16,
+    instructions: *const Instruction,
+}
+
 // SAFETY: the declarations follow the headers. Functions are `safe` if they take no pointer that could be wrong.
 unsafe extern "C" {
     static mut shmem_startup_hook: Option<Startup>;
@@ -175,6 +186,7 @@ unsafe extern "C" {
     safe static my_wait_event_info: AtomicPtr<u32>;
     safe static synchronous_commit: AtomicI32;
     safe static log_min_error_statement: AtomicI32;
+    safe static MyBackendType: AtomicI32;
     safe static MyDatabaseId: AtomicU32;
     safe static PostmasterPid: AtomicI32;
     safe static InterruptPending: AtomicI32;
@@ -195,6 +207,7 @@ unsafe extern "C" {
     safe fn ProcessInterrupts();
     safe fn GetTopTransactionIdIfAny() -> u32;
     safe fn GetFlushRecPtr(timeline: Option<&mut u32>) -> Lsn;
+    safe fn GetBackendTypeDesc(kind: c_int) -> *const c_char;
     safe fn GetCommandTagName(tag: c_int) -> *const c_char;
     safe fn RegisterXactCallback(callback: extern "C" fn(c_int, Opaque), argument: Opaque);
     safe fn CacheRegisterSyscacheCallback(cache: c_int, callback: extern "C" fn(usize, c_int, u32), argument: usize);
@@ -226,6 +239,7 @@ unsafe extern "C" {
     safe fn clock_gettime(clock: c_int, time: &mut [i64; 2]) -> c_int;
     fn sigaction(signal: c_int, new: Option<&Action>, old: Option<&mut Action>) -> c_int;
     fn getsockopt(socket: c_int, level: c_int, name: c_int, value: &mut [u32; 3], length: &mut u32) -> c_int;
+    fn prctl(option: c_int, ...) -> c_int;
     fn mmap(address: Opaque, length: usize, protection: c_int, flags: c_int, file: c_int, offset: i64) -> Opaque;
 }
 
@@ -454,6 +468,33 @@ extern "C" fn on_change<H: Hooks>(kind: u8, body: *const u8, length: usize) {
         (socket.put_message_noblock)(kind, body, length);
         PqCommMethods = intercepted;
     }
+}
+
+/// Whether this process copies the primary's logical slots, for which it connects to that.
+pub(crate) fn is_slot_sync_worker() -> bool {
+    // SAFETY: the descriptions are constant strings.
+    unsafe { CStr::from_ptr(GetBackendTypeDesc(MyBackendType.load(Relaxed))) == c"slotsync worker" }
+}
+
+/// Installs a seccomp filter, which lasts and which child processes inherit.
+pub(crate) fn filter_system_calls(instructions: &[Instruction]) -> std::io::Result<()> {
+    const SET_SECCOMP: c_int = 22;
+    const SET_NO_NEW_PRIVS: c_int = 38;
+    const MODE_FILTER: u64 = 2;
+    let length = instructions.len().try_into().map_err(std::io::Error::other)?;
+    let filter = Filter { length, instructions: instructions.as_ptr() };
+    // SAFETY: the arguments have the width of `unsigned long`, and the kernel copies the filter.
+    let is_set = unsafe {
+        prctl(SET_NO_NEW_PRIVS, 1_u64, 0_u64, 0_u64, 0_u64) == 0
+            && prctl(SET_SECCOMP, MODE_FILTER, &raw const filter) == 0
+    };
+    if is_set { Ok(()) } else { Err(std::io::Error::last_os_error()) }
+}
+
+/// Ends this process as a fatal error does: PostgreSQL cleans up in `atexit`.
+pub(crate) fn exit(why: &str) -> ! {
+    let _ = writeln!(std::io::stderr(), "FATAL:  {why}");
+    std::process::exit(1)
 }
 
 /// Sends the buffer.

@@ -3,7 +3,7 @@
 use std::ffi::CStr;
 
 /// Raise it if running servers must be restarted for a change of the library.
-pub const REVISION: &CStr = c"2";
+pub const REVISION: &CStr = c"3";
 
 /// The read-only parameter that shows the [`REVISION`] of a loaded library.
 pub const PARAMETER: &CStr = c"pgha.library";
@@ -16,3 +16,12 @@ pub const LEASE_FILE: &str = "PGHA_LEASE_FILE";
 
 /// The environment variables with the roles that other members connect as. A standby needs their answers before it can confirm anything.
 pub const MEMBER_ROLES: [&str; 2] = ["PGHA_REPLICATION_ROLE", "PGHA_REWIND_ROLE"];
+
+/// The environment variable that is set for a restored or rehearsed copy, which holds no answers back.
+pub const IS_COPY: &str = "PGHA_IS_COPY";
+
+/// The environment variable with the path of a file. While that exists, new sessions and workers cannot use the network.
+pub const ISOLATION_FILE: &str = "PGHA_ISOLATION_FILE";
+
+/// The name of that file, which the installer writes beside the `pgbackrest.conf` of a clone.
+pub const ISOLATION_FILE_NAME: &str = "clone.isolated";

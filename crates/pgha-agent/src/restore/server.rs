@@ -27,6 +27,7 @@ use crate::archive::usable::{self, Usable};
 use crate::postgres::client::connection::Connection;
 use crate::postgres::config::{auto_conf, line};
 use crate::postgres::datadir::control;
+use crate::postgres::process::library;
 
 /// How often the server is looked at.
 pub(super) const POLL: Duration = Duration::from_millis(50);
@@ -44,7 +45,7 @@ pub(super) const FETCHED: &str = "fetched";
 pub(super) const CLOSED: &str = "closed";
 
 /// Settings that keep the copy small and away from everything else.
-const ISOLATION: [(&str, &str); 17] = [
+const ISOLATION: [(&str, &str); 18] = [
     ("archive_mode", "off"),
     ("autovacuum", "off"),
     // For a copy that has left recovery.
@@ -55,6 +56,8 @@ const ISOLATION: [(&str, &str); 17] = [
     ("listen_addresses", ""),
     // Paused recovery never releases its locks.
     ("lock_timeout", "10s"),
+    // With it, the library omits data values too.
+    ("log_min_error_statement", "panic"),
     ("max_logical_replication_workers", "0"),
     // The default syncs each file at every start.
     ("recovery_init_sync_method", "syncfs"),
@@ -132,7 +135,7 @@ pub(super) async fn start(
     files::remove(&root.join(format!(".s.PGSQL.{}.lock", config.postgres.port)))?;
     let mut command = Command::new(config.postgres.bin_dir.join("postgres"));
     command.arg("-D").arg(&data).arg(format!("--config_file={}", root.join("postgresql.conf").display()));
-    command.env("LC_MESSAGES", "C").env_remove("NOTIFY_SOCKET").current_dir("/");
+    command.envs(library::for_copy(config)).env("LC_MESSAGES", "C").env_remove("NOTIFY_SOCKET").current_dir("/");
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(File::create(log_file(config))?);
     command.spawn().context("cannot start PostgreSQL for the copy")
 }

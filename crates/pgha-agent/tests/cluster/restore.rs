@@ -22,11 +22,15 @@ async fn on_copy(copy: &CopyState, query: &str) -> String {
 }
 
 async fn in_database(copy: &CopyState, database: &str, query: &str) -> String {
+    value(&connect(copy, database).await, query).await
+}
+
+async fn connect(copy: &CopyState, database: &str) -> Client {
     let mut config = tokio_postgres::Config::new();
     config.host_path(&copy.connection.socket_dir).port(copy.connection.port).user(&copy.connection.user);
     let (client, connection) = config.dbname(database).connect(NoTls).await.unwrap();
     tokio::spawn(connection);
-    value(&client, query).await
+    client
 }
 
 fn plan(member: &MemberProcess, target: Target) -> Result<Plan, Refusal> {
@@ -103,6 +107,9 @@ async fn a_copy_has_the_rows_of_its_target() {
     assert_eq!(copy.first_discarded.unwrap().xid, xid.parse().ok());
     assert!(copy.last_commit.unwrap().time <= before);
     assert_eq!(on_copy(&copy, "current_setting('archive_mode') || current_setting('listen_addresses')").await, "off");
+    let error = connect(&copy, "postgres").await.batch_execute("SELECT 'needle'::int").await.unwrap_err();
+    let log = fs::read_to_string(copy.connection.socket_dir.join("postgres.log")).unwrap();
+    assert!(format!("{error:?}").contains("needle") && log.contains("22P02") && !log.contains("needle"), "{log}");
     worker.kill().and_then(|()| worker.wait()).unwrap();
     assert!(!ask::<CopyState>(member, "prepare", &request.arguments()).unwrap().is_running);
     let other = ask::<CopyState>(member, "prepare", &Request::to(Target::Latest).arguments());

@@ -23,6 +23,9 @@ pub struct CloneSection {
     /// SQL scripts that run before any client connects, by database.
     #[serde(default)]
     pub sql: BTreeMap<String, String>,
+    /// Lets SQL open network connections, as foreign tables, subscriptions and untrusted languages do.
+    #[serde(default)]
+    pub allow_network: bool,
 }
 
 /// The source of a clone.
@@ -36,4 +39,6 @@ pub struct CloneSource {
     pub s3: S3,
     /// Masking scripts, by database.
     pub sql: BTreeMap<String, String>,
+    /// Whether SQL may open network connections.
+    pub allow_network: bool,
 }

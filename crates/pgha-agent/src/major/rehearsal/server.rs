@@ -18,10 +18,11 @@ use super::copy;
 use crate::major::concerns::settings::{Setting, Source};
 use crate::postgres::config::files::{BASE, HEADER};
 use crate::postgres::config::{auto_conf, line};
+use crate::postgres::process::library;
 use crate::restore::server::tail;
 
 /// Settings that keep the copy small and away from everything else.
-const ISOLATION: [(&str, &str); 19] = [
+const ISOLATION: [(&str, &str); 20] = [
     ("archive_mode", "off"),
     ("autovacuum", "off"),
     ("huge_pages", "off"),
@@ -30,6 +31,8 @@ const ISOLATION: [(&str, &str); 19] = [
     ("lc_messages", "C"),
     ("listen_addresses", ""),
     ("log_destination", "stderr"),
+    // With it, the library omits data values too.
+    ("log_min_error_statement", "panic"),
     ("logging_collector", "off"),
     ("maintenance_work_mem", "128MB"),
     ("max_logical_replication_workers", "0"),
@@ -80,6 +83,7 @@ pub(super) async fn start(server: &Config) -> anyhow::Result<Child> {
     let data = &server.postgres.data_dir;
     let mut command = Command::new(server.postgres.bin_dir.join("postgres"));
     command.arg("-D").arg(data).env("LC_MESSAGES", "C").env_remove("NOTIFY_SOCKET").current_dir(data);
+    command.envs(library::for_copy(server));
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(File::create(log(server))?);
     let mut child = command.spawn().context("cannot run postgres")?;
     while !fs::read_to_string(data.join("postmaster.pid")).is_ok_and(|text| text.trim_end().ends_with("\nready")) {

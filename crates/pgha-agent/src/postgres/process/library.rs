@@ -3,11 +3,13 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use pgha_core::config::Config;
+use pgha_core::config::{Archive, Config};
 use pgha_host::files;
 use pgha_host::lease_file::LeaseFile;
 use pgha_preload::LIBRARY;
-use pgha_preload::environment::{LEASE_FILE, MEMBER_ROLES, REVISION, STARTED_WITH};
+use pgha_preload::environment::{
+    IS_COPY, ISOLATION_FILE, ISOLATION_FILE_NAME, LEASE_FILE, MEMBER_ROLES, REVISION, STARTED_WITH,
+};
 
 /// Not in the run directory, which is usually mounted `noexec`.
 pub(crate) fn file(config: &Config) -> PathBuf {
@@ -24,13 +26,28 @@ pub(super) fn install(config: &Config) {
     }
 }
 
-pub(super) fn environment(config: &Config) -> [(&'static str, OsString); 5] {
+pub(super) fn environment(config: &Config) -> [(&'static str, OsString); 6] {
     let [replication, rewind] = MEMBER_ROLES;
     [
         ("LD_PRELOAD", file(config).into()),
+        (ISOLATION_FILE, isolation_file(config).into()),
         (STARTED_WITH, REVISION.to_string_lossy().as_ref().into()),
         (LEASE_FILE, LeaseFile::in_dir(&config.run_dir).path().into()),
         (replication, (&config.postgres.replication_user).into()),
         (rewind, (&config.postgres.rewind_user).into()),
     ]
+}
+
+/// Installs the library for a restored or rehearsed copy, and returns the environment of its server.
+pub(crate) fn for_copy(config: &Config) -> [(&'static str, OsString); 3] {
+    install(config);
+    [("LD_PRELOAD", file(config).into()), (ISOLATION_FILE, isolation_file(config).into()), (IS_COPY, "1".into())]
+}
+
+/// Empty without pgBackRest, which every clone has.
+fn isolation_file(config: &Config) -> PathBuf {
+    match &config.archive {
+        Some(Archive::Pgbackrest { config, .. }) => config.with_file_name(ISOLATION_FILE_NAME),
+        _ => PathBuf::new(),
+    }
 }

@@ -64,5 +64,5 @@ SELECT $$UPDATE pg_dist_node SET nodename = format('node%s.invalid', nodeid)
        $$DELETE FROM pg_dist_authinfo$$
 FROM pg_extension WHERE extname = 'citus' \gexec
 
-SELECT DISTINCT format('functions in %s can reach other hosts: check those in %I', lanname, current_database())
+SELECT DISTINCT format('functions in %s are unchanged: check those in %I before you set clone.allow_network', lanname, current_database())
 FROM pg_proc JOIN pg_language language ON language.oid = prolang WHERE lanispl AND NOT lanpltrusted AND lanname <> 'plproxy';

@@ -1,56 +1,102 @@
-//! Detaches a real server, whose database `postgres` stands in for production.
+//! Detaches and isolates a real server, whose database `postgres` stands in for production.
 
 use std::collections::BTreeMap;
-use std::fs::{self, Permissions};
+use std::fs::{self, File, Permissions};
+use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt as _;
-use std::os::unix::process::CommandExt as _;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
 
-use nix::unistd::{User, geteuid};
-use pgha_core::config::Config;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::{Pid, geteuid};
+use pgha_core::config::{Archive, Config};
 use pgha_core::restore::{CloneRequest, Target};
+use pgha_preload::environment::ISOLATION_FILE_NAME;
+use tempfile::TempDir;
 
 use super::detach::{self, as_system};
-use crate::restore::layout;
+use crate::postgres::process::library;
+use crate::restore::{layout, server};
 
-struct Server(Config);
+struct Server {
+    config: Config,
+    postmaster: Child,
+    dir: TempDir,
+}
 
 impl Server {
-    fn pg_ctl(&self, arguments: &[&str]) -> bool {
-        let mut command = Command::new(self.0.postgres.bin_dir.join("pg_ctl"));
-        if geteuid().is_root() {
-            let user = User::from_name("postgres").unwrap().unwrap();
-            command.uid(user.uid.as_raw()).gid(user.gid.as_raw());
+    async fn start() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let text = format!(
+            "cluster = 'main'\nname = 'db1'\n[zookeeper]\nhosts = ['a:1']\n[rest]\nadvertise = 'a:1'\n\
+             [postgres]\nadvertise = 'a:5432'\ndata_dir = '{}/data'\n",
+            dir.path().display()
+        );
+        let mut config = Config::parse(&text).unwrap();
+        config.state_dir = dir.path().to_owned();
+        config.archive = Some(Archive::Pgbackrest { stanza: "main".to_owned(), config: dir.path().join("clone.conf") });
+        let (root, environment) = (layout::root(&config), library::for_copy(&config));
+        fs::create_dir(&root).unwrap();
+        for path in [dir.path(), &root, &library::file(&config)] {
+            fs::set_permissions(path, Permissions::from_mode(0o777)).unwrap();
         }
-        command.arg("-D").arg(layout::data(&self.0)).args(arguments).current_dir(layout::root(&self.0));
-        command.stdout(Stdio::null()).status().expect("this test needs the package postgresql-15").success()
+        let program = |name: &str, environment: &[std::ffi::OsString]| {
+            // The kernel stops it if the test is killed.
+            let mut command = Command::new("setpriv");
+            if geteuid().is_root() {
+                command.args(["--reuid=postgres", "--regid=postgres", "--clear-groups"]);
+            }
+            command.args(["--pdeathsig=QUIT", "env"]).args(environment).arg(config.postgres.bin_dir.join(name));
+            command.arg("-D").arg(layout::data(&config)).current_dir(&root).stdout(Stdio::null());
+            command
+        };
+        let created =
+            program("initdb", &[]).args(["--no-sync", "--auth=trust", "--locale=C", "-U", "postgres"]).status();
+        assert!(created.unwrap().success(), "this test needs the package postgresql-15");
+        let environment = environment.map(|(name, value)| format!("{name}={}", value.display()).into());
+        let mut postgres = program("postgres", &environment);
+        postgres.args(["-F", "--listen_addresses=", "-p", &config.postgres.port.to_string(), "-k"]).arg(&root);
+        let postmaster = postgres.stderr(File::create(root.join("postgres.log")).unwrap()).spawn().unwrap();
+        let (started, begun) = (Self { config, postmaster, dir }, Instant::now());
+        while !server::is_open(&started.config) {
+            assert!(begun.elapsed() < Duration::from_secs(60), "{}", server::why_stopped(&started.config));
+            tokio::time::sleep(server::POLL).await;
+        }
+        started
     }
 }
 
 impl Drop for Server {
     fn drop(&mut self) {
-        self.pg_ctl(&["stop", "--mode=immediate"]);
+        let _ = kill(Pid::from_raw(self.postmaster.id().cast_signed()), Signal::SIGQUIT);
+        let _ = self.postmaster.wait();
     }
 }
 
 #[tokio::test]
-async fn no_database_of_a_clone_can_write_to_production() {
-    let dir = tempfile::tempdir().unwrap();
-    let text = format!(
-        "cluster = 'main'\nname = 'db1'\n[zookeeper]\nhosts = ['a:1']\n[rest]\nadvertise = 'a:1'\n\
-         [postgres]\nadvertise = 'a:5432'\ndata_dir = '{}/data'\n",
-        dir.path().display()
-    );
-    let server = Server(Config::parse(&text).unwrap());
-    let (config, root) = (&server.0, layout::root(&server.0));
-    fs::create_dir(&root).unwrap();
-    for path in [dir.path(), &root] {
-        fs::set_permissions(path, Permissions::from_mode(0o777)).unwrap();
-    }
-    assert!(server.pg_ctl(&["init", "-o", "--no-sync --auth=trust --locale=C -U postgres"]));
-    let options = format!("-F -k {} -p {} -c listen_addresses=", root.display(), config.postgres.port);
-    assert!(server.pg_ctl(&["start", "-l", "log", "-o", &options]));
+async fn no_session_of_a_clone_and_none_of_its_programs_can_use_the_network() {
+    let (server, production) = (Server::start().await, TcpListener::bind("127.0.0.1:0").unwrap());
+    production.set_nonblocking(true).unwrap();
+    let port = production.local_addr().unwrap().port();
+    let sql = async |sql: &str| as_system(&server.config, "postgres", sql).await.map_err(|error| format!("{error:#}"));
+    let program = format!("COPY (SELECT WHERE false) TO PROGRAM 'bash -c \": </dev/tcp/127.0.0.1/{port}\"'");
+    sql(&format!("CREATE EXTENSION dblink SCHEMA public; {program}")).await.unwrap();
+    production.accept().unwrap();
 
+    File::create(server.dir.path().join(ISOLATION_FILE_NAME)).unwrap();
+    sql(&program).await.unwrap_err();
+    for host in ["127.0.0.1", "::1"] {
+        let error = sql(&format!("SELECT public.dblink_connect('host={host} port={port} connect_timeout=2')")).await;
+        assert!(error.as_ref().is_err_and(|it| it.contains("Permission denied")), "{error:?}");
+    }
+    production.accept().unwrap_err();
+    sql("COPY (SELECT WHERE false) TO PROGRAM 'true'").await.unwrap();
+}
+
+#[tokio::test]
+async fn no_database_of_a_clone_can_write_to_production() {
+    let server = Server::start().await;
+    let config = &server.config;
     let sql = async |database: &str, sql: &str| as_system(config, database, &format!("RESET search_path; {sql}")).await;
     let writes = ["INSERT INTO orders VALUES (1)", "TABLE linked", "TABLE named"];
     sql("postgres", "CREATE TABLE orders (id int); CREATE DATABASE open; CREATE DATABASE closed").await.unwrap();

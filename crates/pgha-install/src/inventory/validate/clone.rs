@@ -38,5 +38,5 @@ pub(super) fn source(
     }
     let cluster = ClusterName::try_from(section.cluster.get_ref().as_str());
     let cluster = cluster.inspect_err(|error| refuse("invalid clone.cluster", &error.to_string())).ok()?;
-    Some(CloneSource { cluster, target: target?, s3, sql: section.sql.clone() })
+    Some(CloneSource { cluster, target: target?, s3, sql: section.sql.clone(), allow_network: section.allow_network })
 }

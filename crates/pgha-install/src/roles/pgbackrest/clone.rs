@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use pgha_core::restore::CloneRequest;
+use pgha_preload::environment::ISOLATION_FILE_NAME;
 use postgres_protocol::password::scram_sha_256;
 
 use super::names::CONFIG;
@@ -16,7 +17,7 @@ use crate::inventory::{CloneSource, Role};
 use crate::resource::{Command, File};
 use crate::roles::blueprint::{Blueprint, HostContext};
 use crate::roles::descriptor::Findings;
-use crate::roles::postgres::names::{AGENT_BINARY, STATE};
+use crate::roles::postgres::names::{AGENT_BINARY, POSTGRES_UNIT, STATE};
 use crate::roles::steps::{Phase, StepBuilder};
 use crate::roles::template::{RenderError, Template};
 
@@ -29,6 +30,9 @@ const REQUEST: &str = "/etc/pgbackrest/clone.json";
 /// The installer cannot see the progress of PostgreSQL's processes, so this also limits a masking script.
 const TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
+const ISOLATED: &str = "foreign tables, subscriptions, functions and programs in this clone can no longer open network \
+                        connections, unless you set clone.allow_network";
+
 // Keys of the secrets file.
 const ACCESS_KEY: &str = "clone_s3_access_key";
 const SECRET_KEY: &str = "clone_s3_secret_key";
@@ -40,6 +44,11 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     let Some(source) = &cluster.clone_source else { return Ok(()) };
     let marker = Path::new(CONFIG).with_file_name(CloneRequest::MARKER).display().to_string();
     steps.file(File::public(marker, format!("# Managed by pgha-install\n{}\n", describe(source))));
+    if !source.allow_network {
+        let path = Path::new(CONFIG).with_file_name(ISOLATION_FILE_NAME).display().to_string();
+        let effect = context.facts.runs(POSTGRES_UNIT).then(|| ISOLATED.to_owned());
+        steps.file(File::public(path, "# Managed by pgha-install\n").disturbs(effect));
+    }
     // It stays for `reclaim`: the inventory cannot be loaded without it.
     if let Some(ca) = &source.s3.ca {
         steps.file(File::public(SOURCE_CA_FILE, &ca.pem).without_diff());
@@ -130,7 +139,9 @@ pub(super) fn check(
 ) {
     let Some(first) = pending_on(&blueprint.cluster, all) else {
         let report = all.values().find_map(|facts| facts.files.get(&report_file())?.text.as_deref());
-        let lines = report.unwrap_or_default().lines().chain(["[clone] has no effect while a member has data"]);
+        let isolation = (!source.allow_network).then_some("SQL cannot use the network while the inventory has [clone]");
+        let state = ["[clone] copies nothing while a member has data"].into_iter().chain(isolation);
+        let lines = report.unwrap_or_default().lines().chain(state);
         findings.remarks.extend(lines.map(|line| format!("clone: {line}")));
         return;
     };

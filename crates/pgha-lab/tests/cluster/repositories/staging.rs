@@ -58,6 +58,8 @@ pub(crate) fn clone(site: &Site<'_>) -> Result<String> {
         let found = value(cluster, query)?;
         ensure!(found == expected, "{query}: {found}");
     }
+    let connected = cluster.write("COPY (SELECT WHERE false) TO PROGRAM 'bash -c \": </dev/tcp/127.0.0.1/5432\"'");
+    ensure!(connected.is_err(), "a program of the clone has opened a network connection");
     cluster.host("db1")?.run("test ! -e /etc/pgbackrest/clone.conf")?;
 
     back_up_and_expire(cluster)?;
