@@ -4,18 +4,15 @@ use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::SOON;
-use crate::world::{self, MemberProcess, World};
+use crate::world::{self, MemberProcess};
+use crate::{SOON, one_member};
 
 /// Set for the copy of the test that is killed.
 const VICTIM: &str = "PGHA_TEST_VICTIM";
 
 /// Starts a cluster, prints its directory and its processes, and waits to be killed.
 async fn run_victim() {
-    let mut world = World::new();
-    world.add("one");
-    world.member("one").start();
-    world.await_primary(&[], SOON).await;
+    let mut world = one_member().await;
     // Stopped processes do not notice that their postmaster is gone.
     world.member("one").freeze_postgres();
     let mut pids = world.member("one").processes();

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::archive::CURRENT_SEGMENT;
 use super::topology::{ask, await_answer, three_members};
-use super::{SOON, Writer, count, make_worms, nothing_lost, two_members, two_members_with};
+use super::{SOON, Writer, count, make_worms, nothing_lost, one_member, two_members, two_members_with};
 use crate::world::{self, World};
 
 /// An import that catches errors row by row.
@@ -84,10 +84,7 @@ async fn the_only_member_resumes_at_a_segment_boundary() {
     if !world::is_possible() {
         return;
     }
-    let mut world = World::new();
-    world.add("one");
-    world.member("one").start();
-    world.await_primary(&[], SOON).await;
+    let mut world = one_member().await;
     let _import = across_checkpoint(&mut world, "one", IMPORT).await;
     world.member("one").row("SELECT pg_switch_wal()").await.unwrap();
     blackout(&mut world).await;

@@ -68,6 +68,15 @@ use world::{MemberProcess, World};
 
 const SOON: Duration = Duration::from_secs(30);
 
+/// A primary named `one`.
+async fn one_member() -> World {
+    let mut world = World::new();
+    world.add("one");
+    world.member("one").start();
+    world.await_primary(&[], SOON).await;
+    world
+}
+
 async fn two_members() -> (World, String, String) {
     two_members_with(str::to_owned).await
 }

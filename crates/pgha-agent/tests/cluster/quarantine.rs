@@ -8,7 +8,7 @@ use pgha_core::types::lsn::{Lsn, Segment, SegmentSize, Timeline};
 use pgha_core::wire::rest::AnalysisState;
 
 use super::causes::run;
-use super::{SOON, make_worms};
+use super::{SOON, make_worms, one_member};
 use crate::place::give_to_postgres;
 use crate::world::{self, MemberProcess, World};
 
@@ -76,10 +76,7 @@ async fn each_directory_is_analyzed_or_reported() {
     if !world::is_possible() {
         return;
     }
-    let mut world = World::new();
-    world.add("one");
-    world.member("one").start();
-    world.await_primary(&[], SOON).await;
+    let mut world = one_member().await;
     run(&mut world, "one", "SELECT pg_create_physical_replication_slot('keeps_wal', true)").await;
     make_worms(&mut world, "one", 1).await;
     let before_rows = position(&mut world).await;

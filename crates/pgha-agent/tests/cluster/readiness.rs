@@ -10,7 +10,7 @@ use pgha_core::wire::rest::{BackupId, BackupState, BackupStatus};
 
 use super::causes::{await_mended, run};
 use super::misconfiguration::await_finding;
-use super::{SOON, count, make_worms, two_members};
+use super::{SOON, count, make_worms, one_member, two_members};
 use crate::place::{as_postgres, give_to_postgres, write_for_postgres};
 use crate::server::{postgres_version, require_pgbackrest};
 use crate::world::{self, World};
@@ -341,10 +341,7 @@ async fn checking_100_000_files_takes_less_than_one_percent_of_a_core() {
     if !world::is_possible() {
         return;
     }
-    let mut world = World::new();
-    world.add("one");
-    world.member("one").start();
-    world.await_primary(&[], SOON).await;
+    let mut world = one_member().await;
     let database = world.member("one").dir.join("data/base/5");
     run_program("sh", &["-c", "cd \"$0\" && seq 1000000 1099999 | xargs touch", database.to_str().unwrap()]);
     create_as_root(&database.join("stray"), 0o600);

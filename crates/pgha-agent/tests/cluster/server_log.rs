@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use super::{SOON, await_answer};
-use crate::world::{self, World};
+use super::{SOON, await_answer, one_member};
+use crate::world;
 
 const SETUP: &str = "CREATE TABLE cards (number text PRIMARY KEY, pin int CHECK (pin > 0));
     INSERT INTO cards VALUES ('needle', 1), ('other', 1);
@@ -29,10 +29,7 @@ async fn the_server_log_has_data_values_only_on_request() {
     if !world::is_possible() {
         return;
     }
-    let mut world = World::new();
-    world.add("one");
-    world.member("one").start();
-    world.await_primary(&[], SOON).await;
+    let mut world = one_member().await;
     let parameters = json!({"app.key": "needle", "ssl_passphrase_command": "echo needle", "log_lock_waits": true, "deadlock_timeout": "50ms"});
     world.configure("one", json!({"postgresql": {"parameters": parameters}})).await;
     await_answer(&mut world, "one", "SHOW deadlock_timeout", "50ms").await;

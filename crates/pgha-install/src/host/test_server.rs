@@ -5,8 +5,9 @@
 use std::collections::HashMap;
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
-use std::process::Stdio;
+use std::process::{Child, Stdio};
 use std::sync::Arc;
 
 use pgha_core::postgres::version::PgVersion;
@@ -93,6 +94,7 @@ pub(crate) struct Postgres {
     run_as: &'static str,
     bin_dir: String,
     pub(crate) port: u16,
+    reaper: Option<Child>,
 }
 
 impl Postgres {
@@ -111,11 +113,22 @@ impl Postgres {
         let installed = PgVersion::ALL.iter().map(|version| version.bin_dir()).find(|it| it.join("initdb").exists());
         let bin_dir = std::env::var_os("PGHA_TEST_BIN_DIR").map(PathBuf::from).or(installed);
         let bin_dir = bin_dir.expect("PostgreSQL is not installed").display().to_string();
-        let server = Self { directory, run_as, bin_dir, port };
+        let mut server = Self { directory, run_as, bin_dir, port, reaper: None };
+        server.reaper = Some(server.start_reaper());
         server.sh("initdb --no-sync -U postgres -E UTF8 --locale=C.UTF-8 -D data");
         server.sh(&format!("echo \"listen_addresses = ''\" >>data/postgresql.conf\n{prepare}"));
         server.sh(r#"pg_ctl -D data -l log -w start -o "-F -k $PWD -c max_prepared_transactions=1""#);
         server
+    }
+
+    /// Stops the server and removes its directory when its standard input is closed, which the kernel does if the test is killed.
+    fn start_reaper(&self) -> Child {
+        let stop = self.shell("pg_ctl -D data -m immediate stop");
+        let mut reaper = std::process::Command::new("sh");
+        reaper.args(["-c", r#"read -r _; "$@"; rm -rf "$0""#]).arg(self.directory.path());
+        reaper.arg(stop.get_program()).args(stop.get_args()).current_dir(&self.directory);
+        // Its own process group keeps it from receiving the signal that kills the tests.
+        reaper.process_group(0).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
     }
 
     pub(crate) fn shell(&self, script: &str) -> std::process::Command {
@@ -147,6 +160,6 @@ impl Postgres {
 
 impl Drop for Postgres {
     fn drop(&mut self) {
-        let _stopped = self.shell("pg_ctl -D data -m immediate stop").output();
+        let _stopped = self.reaper.as_mut().map(Child::wait);
     }
 }
