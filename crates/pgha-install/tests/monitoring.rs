@@ -393,14 +393,16 @@ fn a_run_protects_the_files_that_an_earlier_version_wrote() {
     let (site, name) = (Site::new(), "#a [1].toml");
     site.install(name, "");
     let earlier = "mkdir out; cp *.secrets.toml out/haproxy.password; touch other.log '#a [1].log.old'; \
-                   find . -name .gitignore -delete";
+                   find . -name .gitignore -delete; echo notes.txt >shared; ln -s shared .gitignore; \
+                   mkdir keys; touch notes.txt keys/id keys/id.pub; echo secret | tee 'source ' >sudo";
     output(Command::new("sh").args(["-c", earlier]), site.0.path(), 0);
     // A port of this test's own, which closes each connection.
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
     std::thread::spawn(move || listener.incoming().for_each(drop));
     let text = format!(
-        "ssh = {{ port = {port}, known_hosts = '{}' }}\n\
+        "ssh = {{ port = {port}, known_hosts = '{}', key = 'keys/id' }}\n\
+         standby_cluster = {{ hosts = ['192.0.2.1'], password_file = 'source ', sslmode = 'require' }}\n\
          hosts = [{{ name = 'db1', address = '127.0.0.1', roles = ['postgres', 'zookeeper', 'archive'] }}]",
         site.path("known_hosts").display()
     );
@@ -410,6 +412,7 @@ fn a_run_protects_the_files_that_an_earlier_version_wrote() {
         std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_pgha-install"), programs.path().join(program)).unwrap();
     }
     let mut command = Command::new(env!("CARGO_BIN_EXE_pgha-install"));
-    output(command.arg(name).arg("--programs").arg(programs.path()), site.0.path(), 1);
-    assert_eq!(staged(&site), format!("{name}\n.gitignore\nother.log\n"));
+    output(command.args([name, "--sudo-password-file", "sudo", "--programs"]).arg(programs.path()), site.0.path(), 1);
+    assert_eq!(staged(&site), format!("{name}\n.gitignore\nkeys/id.pub\nother.log\nshared\n"));
+    assert_eq!(fs::read_to_string(site.path("shared")).unwrap(), "notes.txt\n");
 }

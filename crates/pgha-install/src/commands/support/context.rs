@@ -91,6 +91,7 @@ impl Context {
         let trust = self.trust(&blueprint.cluster)?;
         let hosts = blueprint.cluster.hosts.iter().chain(&blueprint.leaving.hosts);
         let reporter = self.begin_run(&hosts.map(|host| host.name.to_string()).collect::<Vec<_>>())?;
+        self.ignore_named_secrets(&blueprint.cluster)?;
         let (keyring, options) = (self.keyring()?, self.run_options());
         let outcome = match stages::connect(blueprint, options, &reporter, &trust, keyring).await {
             Ok(hosts) => {
@@ -195,6 +196,18 @@ impl Context {
             gitignore::log_and_credentials(&log).map_err(CommandError::failed)?;
         }
         Ok(reporter)
+    }
+
+    /// Keeps the password files and SSH keys that the operator has named out of git.
+    fn ignore_named_secrets(&self, cluster: &Cluster) -> Result<(), CommandError> {
+        if self.options.read_only {
+            return Ok(());
+        }
+        let sources = cluster.adopt.iter().flat_map(|adoption| &adoption.hosts).map(|source| &source.host);
+        let keys = cluster.hosts.iter().chain(sources).map(|host| host.ssh.key.as_deref());
+        let source = cluster.external_source().and_then(|source| source.password_file.as_deref());
+        let files = keys.chain([source, self.options.sudo_password_file.as_deref()]).flatten();
+        gitignore::named_by(&self.options.inventory, files).map_err(CommandError::failed)
     }
 
     fn report_start(&self, reporter: &Reporter) {
