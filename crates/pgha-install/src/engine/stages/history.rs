@@ -15,7 +15,7 @@ use crate::output::event::Failure;
 use crate::output::status::RunRecord;
 use crate::roles::Blueprint;
 
-/// How many changes a refusal lists.
+/// How many changes a message lists.
 const SHOWN: usize = 20;
 
 /// The refusal of an inventory that is behind the hosts, unless the operator asks for a rollback.
@@ -50,17 +50,40 @@ fn refusal(
     let keys = |text: &str| Keys::of(text, cluster, blueprint.secrets.installation());
     let mut undone = history.undone_by(&keys(options.original.unwrap_or(&cluster.text)), &keys(&cluster.text));
     undone.retain(is_applied);
-    let lines: String = undone.iter().take(SHOWN).map(|change| format!("\n{change}")).collect();
-    let more = if undone.len() > SHOWN { format!("\nand {} more", undone.len() - SHOWN) } else { String::new() };
     (!undone.is_empty()).then(|| Failure {
         host: None,
         step: "check".to_owned(),
         cause: format!(
-            "the inventory of {} is behind the cluster, and would undo these changes:{lines}{more}",
-            cluster.name
+            "the inventory of {} is behind the cluster, and would undo these changes:{}",
+            cluster.name,
+            lines(&undone)
         ),
         hint: Some("get the current inventory, and repeat your edits in it. To undo them, add --rollback".to_owned()),
     })
+}
+
+/// For the plan: the changes of earlier runs that this one overwrites, in case its inventory has never had them.
+pub(super) fn replaced_changes(hosts: &Hosts<'_>, facts: &BTreeMap<String, Facts>) -> Option<String> {
+    let Hosts { blueprint, options, .. } = *hosts;
+    let (cluster, installation) = (&blueprint.cluster, blueprint.secrets.installation());
+    // The command's own edits, as by `remove`, may already be recorded.
+    if !options.applies_inventory || options.original.is_some_and(|text| *text != *cluster.text) {
+        return None;
+    }
+    let history = History::of(facts, installation);
+    let replaced = history.replaced_by(&Keys::of(&cluster.text, cluster, installation));
+    (!replaced.is_empty()).then(|| {
+        format!(
+            "this run overwrites earlier changes; if you do not know one, your inventory is outdated:{}",
+            lines(&replaced)
+        )
+    })
+}
+
+fn lines(changes: &[Undone<'_>]) -> String {
+    let shown = changes.iter().take(SHOWN).map(ToString::to_string);
+    let more = (changes.len() > SHOWN).then(|| format!("and {} more", changes.len() - SHOWN));
+    shown.chain(more).fold(String::new(), |text, line| text + "\n" + &line)
 }
 
 /// Stores the inventory's keys on the hosts. That precedes the first change, because an interrupted run has applied some.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::history::replaced_changes;
 use super::hosts::Hosts;
 use crate::engine::apply::virtual_ip_notice;
 use crate::engine::maintenance::updates::update_status;
@@ -48,6 +49,9 @@ pub(crate) async fn show_plan(
     facts: &BTreeMap<String, Facts>,
     plan: &mut Plan,
 ) -> Result<(), Outcome> {
+    if let Some(text) = replaced_changes(hosts, facts) {
+        hosts.remark(text);
+    }
     unlogged::warn(plan, hosts.blueprint, &hosts.remotes, facts).await;
     let moved = virtual_ip_notice(plan, &hosts.blueprint.cluster, facts);
     plan.disturbances.extend(moved);

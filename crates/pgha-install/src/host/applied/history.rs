@@ -109,6 +109,22 @@ impl History {
             .collect()
     }
 
+    /// The changes of earlier runs that `file` overwrites. A copy that has never had such a change, and one that edits it on
+    /// purpose, can be the same text, so only the operator can tell them apart.
+    pub(crate) fn replaced_by(&self, file: &Keys<'_>) -> Vec<Undone<'_>> {
+        let mut replaced = Vec::new();
+        for (key, timeline) in self.timelines() {
+            // Every copy descends from the first revision.
+            let Some(&(changed @ 1.., current)) = timeline.last() else { continue };
+            if file.values.get(key) != current && current.is_some() {
+                replaced.push((key, changed));
+            }
+        }
+        replaced.dedup_by(|(key, _), (previous, _)| [&key.path, &key.entry].contains(&&previous.path));
+        let undone = replaced.into_iter();
+        undone.map(|(key, at)| Undone { path: &key.path, action: "set", revision: &self.revisions[at] }).collect()
+    }
+
     fn timelines(&self) -> BTreeMap<&Key, Timeline<'_>> {
         let mut timelines = BTreeMap::new();
         for (index, revision) in self.revisions.iter().enumerate() {

@@ -71,6 +71,19 @@ fn edits_of_a_current_copy_pass() {
 }
 
 #[test]
+fn what_passes_but_overwrites_a_change_is_named_with_its_run() {
+    let replaced = |runs: &[&str], copy: &str| -> Vec<String> {
+        let history = history(runs);
+        let lines = history.replaced_by(&keys(copy));
+        lines.iter().map(|line| line.to_string().split(" at ").next().unwrap().to_owned()).collect()
+    };
+    assert_eq!(replaced(&["p.a = 1", "p.a = 2"], "p.a = 3"), ["p.a: set by user1"]);
+    assert_eq!(replaced(&["", "p.a = 1", "p = { a = 1, b = 1 }"], "p.b = 1"), ["p.a: set by user1"]);
+    assert_eq!(replaced(&["c = ['x']", "c = ['y']"], "c = ['z']"), ["c: set by user1"]);
+    assert_eq!(replaced(&["p.a = 1", "p = { a = 1, b = 1 }"], "p = { a = 2, b = 1, c = 1 }"), [""; 0]);
+}
+
+#[test]
 fn after_a_rollback_the_newer_copy_is_the_outdated_one() {
     assert_eq!(refused(&["", "p.a = 1", ""], ""), [""; 0]);
     assert_eq!(refused(&["", "p.a = 1", ""], "p.a = 1"), ["p.a: removed by user2"]);
