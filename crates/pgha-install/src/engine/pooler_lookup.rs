@@ -1,8 +1,10 @@
 //! Creates and drops the roles and the function with which the poolers look up passwords.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::engine::apply::Run;
+use crate::host::facts::Facts;
 use crate::host::remote::Remote;
 use crate::host::sql::Psql;
 use crate::inventory::model::Cluster;
@@ -21,7 +23,7 @@ pub(crate) async fn update_pooler_lookup(run: &Run<'_>, primary: &Remote<'_>) ->
         return Ok(());
     }
     if cluster.pooler.is_some() {
-        return create_pooler_lookup(primary, run.blueprint, Scope::of(cluster, run.facts)).await;
+        return create_pooler_lookup(primary, run.blueprint, run.facts, Scope::of(cluster, run.facts)).await;
     }
     run_in(primary, cluster, Scope::Everywhere, &lookup::drop_function()).await?;
     run_in(primary, cluster, Scope::Postgres, &lookup::drop_roles()).await
@@ -36,16 +38,25 @@ pub(crate) async fn create_pooler_role(primary: &Remote<'_>, blueprint: &Bluepri
 }
 
 /// Gives a restored primary what the poolers need, whichever version they have.
-pub(crate) async fn restore_pooler_lookup(remote: &Remote<'_>, blueprint: &Blueprint) -> Result<(), Failure> {
+pub(crate) async fn restore_pooler_lookup(
+    remote: &Remote<'_>,
+    blueprint: &Blueprint,
+    all: &BTreeMap<String, Facts>,
+) -> Result<(), Failure> {
     if blueprint.cluster.pooler.is_none() {
         return Ok(());
     }
-    create_pooler_lookup(remote, blueprint, Scope::Everywhere).await
+    create_pooler_lookup(remote, blueprint, all, Scope::Everywhere).await
 }
 
-async fn create_pooler_lookup(remote: &Remote<'_>, blueprint: &Blueprint, scope: Scope) -> Result<(), Failure> {
+async fn create_pooler_lookup(
+    remote: &Remote<'_>,
+    blueprint: &Blueprint,
+    all: &BTreeMap<String, Facts>,
+    scope: Scope,
+) -> Result<(), Failure> {
     create_pooler_role(remote, blueprint).await?;
-    run_in(remote, &blueprint.cluster, scope, &lookup::create_function()).await?;
+    run_in(remote, &blueprint.cluster, scope, &lookup::create_function(&blueprint.cluster, all)).await?;
     run_in(remote, &blueprint.cluster, Scope::Postgres, &lookup::drop_previous_roles(&blueprint.secrets)).await
 }
 

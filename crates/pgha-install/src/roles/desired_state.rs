@@ -8,6 +8,7 @@ use super::descriptor::Credential;
 use super::holdings::credential_files;
 use super::package_sources::repository;
 use super::pgbackrest::clone;
+use super::pgbouncer::pooling;
 use super::postgres::tls;
 use super::steps::{Step, StepBuilder};
 use super::template::RenderError;
@@ -85,6 +86,9 @@ impl Blueprint {
         let servers = is_migrating.then_some("ZooKeeper and its clients switch to mutual TLS, one step per pass");
         let access = clone::pending_on(&self.cluster, all)
             .map(|_| "a second pass removes the credentials of the clone's source");
-        servers.or(access).or_else(|| tls::left_for_later(&self.cluster, all))
+        servers
+            .or(access)
+            .or_else(|| tls::left_for_later(&self.cluster, all))
+            .or_else(|| pooling::left_for_later(self, all))
     }
 }

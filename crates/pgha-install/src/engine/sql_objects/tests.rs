@@ -162,25 +162,28 @@ async fn grants_cover_future_tables_and_drift_is_repaired() {
 async fn a_role_logs_in_only_where_the_inventory_or_a_grant_admits_it() {
     with_operator(async |it| {
         let existing = "CREATE ROLE app LOGIN; CREATE ROLE crm LOGIN; CREATE ROLE by_hand LOGIN; CREATE DATABASE shop OWNER app;
-                        CREATE DATABASE undeclared";
+                        CREATE ROLE maker LOGIN; CREATE DATABASE undeclared OWNER maker; GRANT CONNECT ON DATABASE undeclared TO crm";
         it.sql("postgres", existing).await;
         it.sql("shop", "CREATE TABLE public.t (); GRANT SELECT ON public.t TO by_hand").await;
+        it.sql("undeclared", "CREATE TABLE public.t (); GRANT SELECT ON public.t TO by_hand").await;
+        assert_eq!(it.plan("databases = []").await, Difference::default(), "as after an adoption");
         let keys = "roles = [{ name = 'api' }, { name = 'migrator', inherit = false, member_of = ['app'] },
                 { name = 'monitor', member_of = ['pg_monitor'], databases = ['crm'] }, { name = 'dump', member_of = ['pg_read_all_data'] }]
             databases = [{ name = 'shop', owner = 'app', writers = ['api'] }, { name = 'crm' }]";
         let plan = it.plan(keys).await;
         let dangers: Vec<&str> = plan.changes.iter().filter_map(|change| change.danger.as_deref()).collect();
-        assert!(dangers[0].starts_with("crm will no longer be able to log in to the database shop"), "{dangers:?}");
-        assert!(plan.warnings.concat().contains("every role can log in to undeclared:"), "{plan:?}");
+        assert!(dangers[0].starts_with("crm, maker will no longer be able to log in to the database shop"), "{dangers:?}");
+        let undeclared = "app will no longer be able to log in to the database undeclared";
+        assert!(dangers.iter().any(|it| it.starts_with(undeclared)), "{dangers:?}");
 
         let admitted = "SELECT datname, string_agg(rolname, ' ' ORDER BY rolname) FROM pg_database d, pg_roles r
-            WHERE datallowconn AND datname <> 'undeclared' AND rolcanlogin AND NOT rolsuper
+            WHERE datallowconn AND rolcanlogin AND NOT rolsuper
                 AND has_database_privilege(r.oid, d.oid, 'CONNECT') GROUP BY 1 ORDER BY 1";
         it.apply(keys).await;
-        let expected = "crm|crm dump monitor\npostgres|dump monitor\nshop|api app by_hand dump migrator";
+        let expected = "crm|crm dump monitor\npostgres|dump monitor\nshop|api app by_hand dump migrator\nundeclared|by_hand crm dump maker";
         assert_eq!(it.sql("postgres", admitted).await, expected);
         it.apply(&format!("{keys}\npostgres.public_databases = ['crm']")).await;
-        assert!(it.sql("postgres", admitted).await.starts_with("crm|api app by_hand crm dump migrator monitor\n"));
+        assert!(it.sql("postgres", admitted).await.starts_with("crm|api app by_hand crm dump maker migrator monitor\n"));
     })
     .await;
 }

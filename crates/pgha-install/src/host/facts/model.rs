@@ -139,8 +139,9 @@ pub struct Facts {
     pub databases: BTreeSet<String>,
     /// The details of roles and databases, on the primary of a run that applies them.
     pub catalog: Option<Catalog>,
-    /// On the primary, for each database that accepts connections: whether the pooler can look up passwords in it.
-    pub pooler_lookup: BTreeMap<String, bool>,
+    /// On the primary, for each database that accepts connections: the checksum of the function with which the pooler can
+    /// look up passwords in it, or nothing.
+    pub pooler_lookup: BTreeMap<String, String>,
 }
 
 impl Facts {

@@ -147,7 +147,7 @@ impl Facts {
                 ["role", name] => _ = facts.roles.insert((*name).to_owned()),
                 ["password_role", name] => _ = facts.password_roles.insert((*name).to_owned()),
                 ["database", name] => _ = facts.databases.insert((*name).to_owned()),
-                ["pooler_lookup", name, works] => _ = facts.pooler_lookup.insert((*name).to_owned(), *works == "t"),
+                ["pooler_lookup", name, sum] => _ = facts.pooler_lookup.insert((*name).to_owned(), (*sum).to_owned()),
                 ["ssl", state] => facts.postgres_ssl = *state == "on",
                 ["done"] => complete = true,
                 _ => {}

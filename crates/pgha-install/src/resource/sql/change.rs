@@ -19,7 +19,14 @@ impl Difference {
     /// Adds a change that runs in the database `postgres`, and returns it for further details.
     pub(super) fn add(&mut self, kind: ChangeKind, summary: String, statement: impl Into<Statement>) -> &mut SqlChange {
         let (index, statement) = (self.changes.len(), statement.into());
-        self.changes.push(SqlChange { kind, summary, danger: None, database: None, statement });
+        self.changes.push(SqlChange {
+            kind,
+            summary,
+            danger: None,
+            database: None,
+            closes_undeclared: false,
+            statement,
+        });
         &mut self.changes[index]
     }
 }
@@ -35,6 +42,9 @@ pub struct SqlChange {
     pub danger: Option<String>,
     /// The database in which it runs, unless it changes a shared catalog.
     pub database: Option<String>,
+    /// Whether it revokes `CONNECT` on a database that the inventory does not declare.
+    #[serde(skip)]
+    pub(crate) closes_undeclared: bool,
     #[serde(skip)]
     pub(crate) statement: Statement,
 }

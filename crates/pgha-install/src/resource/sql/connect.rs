@@ -1,6 +1,4 @@
-//! Who may log in to which database. `PUBLIC` loses `CONNECT` on the inventory's databases, and then also on the built-in ones.
-//!
-//! A database that the inventory does not declare keeps its privileges, because nothing says whom it is for.
+//! Who may log in to which database. Once the inventory declares a database or a role that logs in, `PUBLIC` loses `CONNECT` on all.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,6 +41,8 @@ struct Admitted<'a> {
     implied: Roles<'a>,
     /// They get it when `PUBLIC` loses it.
     standing: Roles<'a>,
+    /// The database is neither the inventory's nor built in.
+    is_undeclared: bool,
 }
 
 impl<'a> Logins<'a> {
@@ -94,6 +94,7 @@ impl<'a> Logins<'a> {
             named: database.options.grantees.keys().map(String::as_str).collect(),
             implied: schema_owners.chain([database.owner.as_str()]).collect(),
             standing: DATA_ROLES.into(),
+            is_undeclared: false,
         };
         self.restrict(&database.name, actual, admitted, difference);
     }
@@ -101,7 +102,8 @@ impl<'a> Logins<'a> {
     /// The databases without an entry in `[[databases]]`.
     pub(super) fn compare_others(&self, difference: &mut Difference) {
         let declared: Roles<'_> = self.cluster.databases.iter().map(|database| database.name.as_str()).collect();
-        let mut open = Vec::new();
+        let has_applications = !declared.is_empty()
+            || self.cluster.roles.iter().any(|role| self.applications.contains(role.name.as_str()));
         for (name, actual) in self.catalog.databases.iter().filter(|(name, _)| !declared.contains(name.as_str())) {
             let mut admitted = Admitted { owner: Some(actual.owner.as_str()), ..Admitted::default() };
             if name == MAINTENANCE {
@@ -111,19 +113,12 @@ impl<'a> Logins<'a> {
                 admitted.implied = creators.map(|role| role.name.as_str()).collect();
                 let standing = DATA_ROLES.into_iter().chain(["pg_monitor", self.replication_user, REWIND_USER]);
                 admitted.standing = standing.filter(|role| self.catalog.roles.contains_key(*role)).collect();
+            } else if name != TEMPLATE {
+                (admitted.standing, admitted.is_undeclared) = (DATA_ROLES.into(), true);
             }
-            let is_built_in = name == MAINTENANCE || name == TEMPLATE;
-            if self.cluster.logins.public_databases.contains(name) || (is_built_in && !declared.is_empty()) {
+            if self.cluster.logins.public_databases.contains(name) || (has_applications && actual.allows_connections) {
                 self.restrict(name, Some(actual), admitted, difference);
-            } else if actual.is_public && actual.allows_connections && !is_built_in {
-                open.push(name.as_str());
             }
-        }
-        if !open.is_empty() && !declared.is_empty() && self.applications.len() > 1 {
-            difference.warnings.push(format!(
-                "every role can log in to {}: add each to [[databases]] or to postgres.public_databases",
-                list(open)
-            ));
         }
     }
 
@@ -137,7 +132,7 @@ impl<'a> Logins<'a> {
         if actual.is_some_and(DatabaseFact::is_invalid) {
             return;
         }
-        let Admitted { owner, mut named, implied, standing } = admitted;
+        let Admitted { owner, mut named, implied, standing, is_undeclared } = admitted;
         named.extend(self.listed.get(name).into_iter().flatten().copied());
         let connecting: Roles<'a> = actual.into_iter().flat_map(|it| &it.connecting).map(String::as_str).collect();
         let (is_public, stays_public) =
@@ -174,14 +169,15 @@ impl<'a> Logins<'a> {
             }
         };
         let change = difference.add(ChangeKind::Remove, summary, format!("{grants}REVOKE {on} FROM PUBLIC;"));
+        change.closes_undeclared = is_undeclared;
         let Some(actual) = actual else { return };
         let losing = self.applications.difference(&entitled).copied();
         let losing: Roles<'a> = losing.filter(|role| self.catalog.roles.contains_key(*role)).collect();
         let connected = list(losing.iter().copied().filter(|role| actual.connected.contains(*role)));
         change.danger = (!losing.is_empty()).then(|| {
             format!(
-                "{} will no longer be able to log in to the database {shown}, unless it is in the role's `databases` or in \
-                 postgres.public_databases",
+                "{} will no longer be able to log in to the database {shown}, unless you GRANT CONNECT, or it is in the role's \
+                 `databases` or in postgres.public_databases",
                 list(losing)
             )
         });

@@ -77,7 +77,7 @@ pub(super) fn render(context: &HostContext<'_>, pooler: &Pooler, instance: Insta
         auth_function: FUNCTION,
         auth_condition: pooling.condition(),
         is_fixed: pooling.is_fixed,
-        session_pooling: pooling.is_session,
+        session_pooling: pooling.is_session && !pooling.is_postponed(context.blueprint, context.facts, all),
         console_user: config::Pooler::CONSOLE_USER,
         hba_file: HBA_FILE,
         users_file: USERS_FILE,

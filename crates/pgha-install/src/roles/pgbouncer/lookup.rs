@@ -10,6 +10,7 @@ use pgha_core::config::{Pooler, REPLICATION_USER, REWIND_USER};
 use postgres_protocol::escape::escape_literal;
 use serde::Serialize;
 
+use super::pooling::lookup_condition;
 use super::version::all_modern;
 use crate::credentials::secrets::{POOLER_AUTH, Secrets};
 use crate::host::content::Content;
@@ -83,7 +84,8 @@ pub(crate) fn changes(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> V
     if Scope::of(&blueprint.cluster, all) == Scope::Everywhere {
         lacking.extend(primary.pooler_lookup.keys().filter(|name| *name != "postgres").cloned());
     }
-    lacking.retain(|name| primary.pooler_lookup.get(name) != Some(&true));
+    let wanted = Content::new(body(&blueprint.cluster, all).into_bytes());
+    lacking.retain(|name| primary.pooler_lookup.get(name).is_none_or(|sum| sum != wanted.sum()));
     let previous = primary.roles.iter().filter(|other| is_login_role(other) && **other != role);
     let create = (!primary.roles.contains(&role)).then(|| LookupChange::CreateRole(role.clone()));
     let function = (!lacking.is_empty()).then_some(LookupChange::CreateFunction(lacking));
@@ -101,14 +103,15 @@ fn is_login_role(name: &str) -> bool {
     suffix.is_some_and(|it| it.len() == SUFFIX && it.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f')))
 }
 
-/// A query that returns whether the pooler can look up passwords in the current database. In `postgres`, it must not depend
-/// on the privileges of `PUBLIC`.
+/// A query that returns the checksum of the function's body, if the pooler can call it in the current database. In `postgres`,
+/// that must not depend on the privileges of `PUBLIC`.
 pub(super) fn probe_query() -> String {
     format!(
-        "select exists (select from pg_roles r where rolname = '{POOLER_ROLE}' \
+        "select encode(sha256(convert_to(prosrc, 'UTF8')), 'hex') from pg_proc p, pg_roles r \
+         where p.oid = to_regprocedure('{FUNCTION}(text)') and rolname = '{POOLER_ROLE}' \
          and has_database_privilege(r.oid, current_database(), 'connect') \
          and exists (select from pg_database, aclexplode(datacl) a where datname = 'postgres' and a.grantee = r.oid) \
-         and has_function_privilege(r.oid, to_regprocedure('{FUNCTION}(text)'), 'execute'))"
+         and has_function_privilege(r.oid, p.oid, 'execute')"
     )
 }
 
@@ -143,19 +146,28 @@ fn drop_login_roles(condition: &str) -> String {
     )
 }
 
-/// Creates the function in the current database. It returns no row for a role that must not log in through the pooler.
-pub(crate) fn create_function() -> String {
+/// It returns no row for a role that must not log in through the pooler.
+pub(super) fn body(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> String {
+    format!(
+        "
+    SELECT rolname::text, rolpassword FROM pg_authid
+    WHERE rolname = login::name AND rolcanlogin AND NOT rolsuper AND rolpassword IS NOT NULL
+        AND (rolvaliduntil IS NULL OR rolvaliduntil > now())
+        AND rolname NOT IN ('{REPLICATION_USER}', '{REWIND_USER}') AND NOT pg_has_role(oid, '{POOLER_ROLE}', 'MEMBER'){}
+",
+        lookup_condition(cluster, all)
+    )
+}
+
+/// Creates or replaces the function in the current database.
+pub(crate) fn create_function(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> String {
+    let body = body(cluster, all);
     format!(
         "BEGIN;
 SET LOCAL allow_system_table_mods = on;
 CREATE SCHEMA IF NOT EXISTS {SCHEMA};
 CREATE OR REPLACE FUNCTION {FUNCTION}(login text) RETURNS TABLE (username text, verifier text)
-LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-    SELECT rolname::text, rolpassword FROM pg_authid
-    WHERE rolname = login::name AND rolcanlogin AND NOT rolsuper AND rolpassword IS NOT NULL
-        AND (rolvaliduntil IS NULL OR rolvaliduntil > now())
-        AND rolname NOT IN ('{REPLICATION_USER}', '{REWIND_USER}') AND NOT pg_has_role(oid, '{POOLER_ROLE}', 'MEMBER')
-$$;
+LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $${body}$$;
 REVOKE ALL ON FUNCTION {FUNCTION}(text) FROM PUBLIC;
 GRANT USAGE ON SCHEMA {SCHEMA} TO {POOLER_ROLE};
 GRANT EXECUTE ON FUNCTION {FUNCTION}(text) TO {POOLER_ROLE};

@@ -5,7 +5,7 @@ mod descriptor;
 pub(crate) mod hba;
 pub(crate) mod lookup;
 pub(crate) mod names;
-mod pooling;
+pub(super) mod pooling;
 mod preflight;
 mod resources;
 mod sizes;

@@ -10,10 +10,12 @@ use pgha_core::config::{REPLICATION_USER, REWIND_USER};
 use super::names::Instance;
 use super::version::Version;
 use crate::host::facts::Facts;
-use crate::inventory::Pooler;
 use crate::inventory::model::{Cluster, POOLER_ROLE};
 use crate::inventory::sql_objects::{Attribute, DatabaseRole};
+use crate::inventory::{Pooler, Role};
 use crate::resource::sql::Name;
+use crate::roles::blueprint::Blueprint;
+use crate::roles::postgres::restarts::settings_awaiting_restart;
 
 pub(super) const CVE: &str = "CVE-2026-145683";
 /// The comment in the `.ini` file of a process that has the fix.
@@ -56,6 +58,15 @@ impl Pooling {
         self.is_session && installed(facts).is_some_and(|text| text.contains("\npool_mode = transaction\n"))
     }
 
+    /// Whether that waits for the next pass, because only transaction pooling lets clients outlast the restarts of this one. A pooler
+    /// with a list of roles cannot wait: the new list would expose more than the installed one.
+    pub(super) fn is_postponed(&self, blueprint: &Blueprint, facts: &Facts, all: &BTreeMap<String, Facts>) -> bool {
+        let restarts = |host| settings_awaiting_restart(blueprint, host, all).is_ok_and(|names| !names.is_empty());
+        self.ends_transaction_pooling(facts)
+            && installed(facts).is_some_and(|text| text.contains("($1)\n"))
+            && blueprint.cluster.members().any(restarts)
+    }
+
     /// What changes for the clients of an installed pooler.
     pub(super) fn disturbance(
         &self,
@@ -79,12 +90,46 @@ impl Pooling {
     }
 }
 
+/// The reachable balancers.
+fn balancers<'a>(cluster: &'a Cluster, all: &'a BTreeMap<String, Facts>) -> impl Iterator<Item = (Pooling, &'a Facts)> {
+    cluster.with(Role::Haproxy).filter_map(move |host| {
+        let facts = all.get(host.name.as_str())?;
+        Some((Pooling::of(cluster, cluster.pooler.as_ref()?, facts, all), facts))
+    })
+}
+
+/// Describes the change of the pool mode that needs another pass.
+pub(in crate::roles) fn left_for_later(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Option<&'static str> {
+    let cluster = &blueprint.cluster;
+    let awaits_roles = cluster.standby_cluster.is_some() && existing_roles(cluster, all).is_none();
+    balancers(cluster, all).find_map(|(pooling, facts)| {
+        if pooling.is_postponed(blueprint, facts, all) {
+            return Some("PgBouncer changes to session pooling in a second pass, after the restarts of PostgreSQL");
+        }
+        (awaits_roles && pooling.is_session && installed(facts).is_none())
+            .then_some("a second pass chooses PgBouncer's pool mode, once the source's roles are known")
+    })
+}
+
+/// The clause that limits the lookup function itself. The clients of an affected build can reach the connection that calls it, so
+/// it must know no verifier but theirs. Both sites share the function.
+pub(super) fn lookup_condition(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> String {
+    let exposed = balancers(cluster, all).find(|(it, _)| !it.is_fixed && !it.is_session).and_then(|(it, _)| it.roles);
+    let Some(mut roles) = exposed else { return String::new() };
+    if let Some((other, pooler)) = cluster.other_site().and_then(|site| Some((site, site.pooler.as_ref()?))) {
+        roles.extend(pooler.roles.clone().unwrap_or_else(|| declared_roles(other)));
+    }
+    format!(" AND rolname IN ({})", literals(&roles))
+}
+
 /// The inventory's one application, unless the pooler may have served other roles so far.
 fn only_role(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Option<BTreeSet<String>> {
     let declared = Some(declared_roles(cluster)).filter(|roles| roles.len() == 1)?;
     let texts: Vec<&str> = all.values().filter_map(installed).collect();
     let is_limited = texts.iter().any(|text| text.contains(&condition(&declared)));
-    let has_no_other = existing_roles(cluster, all).map_or(texts.is_empty(), |roles| roles.is_subset(&declared));
+    // A standby cluster gets its roles from its source.
+    let is_new = texts.is_empty() && cluster.standby_cluster.is_none();
+    let has_no_other = existing_roles(cluster, all).map_or(is_new, |roles| roles.is_subset(&declared));
     (is_limited || has_no_other).then_some(declared)
 }
 
@@ -110,8 +155,12 @@ fn installed(facts: &Facts) -> Option<&str> {
     facts.files.get(&Instance::Write.config_file())?.text.as_deref()
 }
 
-/// Every unusual byte is escaped, so that a name stays text in both the `.ini` file and the query.
 fn condition(roles: &BTreeSet<String>) -> String {
+    format!(" WHERE username IN ({})", literals(roles))
+}
+
+/// Every unusual byte is escaped, so that a name stays text in the `.ini` file, the query and the function's body.
+fn literals(roles: &BTreeSet<String>) -> String {
     let escaped = |byte: u8| {
         if byte.is_ascii_alphanumeric() || byte == b'_' {
             char::from(byte).to_string()
@@ -120,7 +169,7 @@ fn condition(roles: &BTreeSet<String>) -> String {
         }
     };
     let literal = |role: &String| format!("E'{}'", role.bytes().map(escaped).collect::<String>());
-    format!(" WHERE username IN ({})", roles.iter().map(literal).collect::<Vec<_>>().join(", "))
+    roles.iter().map(literal).collect::<Vec<_>>().join(", ")
 }
 
 pub(super) fn list<'a>(roles: impl IntoIterator<Item = &'a String>) -> String {

@@ -6,13 +6,14 @@ use pgha_core::config::Config;
 
 use super::lookup::{self, LookupChange, login_role};
 use super::names::{CA_FILE, HBA_FILE, Instance, PACKAGE, WRITE_UNIT};
-use super::pooling::CVE;
+use super::pooling::{CVE, Pooling, left_for_later};
 use super::{hba, preflight};
 use crate::credentials::pki::Pki;
 use crate::credentials::secrets::{Renewal, Secrets};
 use crate::host::content::Content;
-use crate::host::facts::{Facts, FileFact};
+use crate::host::facts::{Facts, FileFact, UnitFact};
 use crate::host::operation::Operation;
+use crate::host::test_server::Postgres;
 use crate::inventory::backups::CaFile;
 use crate::inventory::model::{Cluster, Leaving};
 use crate::inventory::{self, Source};
@@ -22,7 +23,7 @@ use crate::roles::binaries::Programs;
 use crate::roles::blueprint::Blueprint;
 use crate::roles::descriptor::Findings;
 use crate::roles::postgres::has_current_passwords;
-use crate::roles::postgres::names::{CONFIG, SECRETS};
+use crate::roles::postgres::names::{CONFIG, POSTGRES_UNIT, SECRETS};
 use crate::roles::registry;
 
 const HOSTS: &str = "hosts = [
@@ -274,10 +275,11 @@ fn a_new_password_is_a_new_role_and_removal_drops_all() {
     let (first, mut all) = (login_role(&blueprint.secrets), facts(DEBIAN_12));
     let function = |name: &str| LookupChange::CreateFunction(vec![name.to_owned()]);
     assert_eq!(lookup::changes(&blueprint, &all), [LookupChange::CreateRole(first.clone()), function("postgres")]);
+    let sum = Content::new(lookup::body(&blueprint.cluster, &all).into_bytes()).sum().to_owned();
     let primary = Facts {
         agent: [("primary".to_owned(), 200)].into(),
         roles: [first.clone(), "pgha_pooler_of_an_operator".to_owned()].into(),
-        pooler_lookup: [("postgres".to_owned(), true), ("restored".to_owned(), false)].into(),
+        pooler_lookup: [("postgres".to_owned(), sum), ("restored".to_owned(), String::new())].into(),
         ..Facts::default()
     };
     all.insert("db".to_owned(), primary.clone());
@@ -448,5 +450,63 @@ fn no_role_and_no_connected_client_loses_the_pooler_unasked() {
     for (clients, refusals) in [(100, 0), (1000, 1)] {
         shared.get_mut("lb1").unwrap().clients.insert((6432, "10.0.0.77".parse().unwrap()), clients);
         assert_eq!(findings("[pooler]", &shared).refusals.len(), refusals);
+    }
+}
+
+#[test]
+fn the_lookup_connection_of_an_affected_build_knows_only_the_pooled_role() {
+    let (server, blueprint) = (Postgres::start(), blueprint("[pooler]"));
+    let role = login_role(&blueprint.secrets);
+    server.sql("postgres", "ALTER ROLE app LOGIN PASSWORD 'a'; ALTER ROLE other LOGIN PASSWORD 'b'");
+    server.sql("postgres", &lookup::create_roles(&blueprint.secrets));
+    let known =
+        format!("SET ROLE {role}; SELECT username FROM unnest('{{app,other}}'::text[]) it, {}(it)", lookup::FUNCTION);
+    for (mut all, expected) in [(facts(DEBIAN_13), "app\nother\n"), (without_backport(DEBIAN_13), "app\n")] {
+        let mut changes = || {
+            let primary = all.get_mut("db").unwrap();
+            (primary.agent, primary.roles) = ([("primary".to_owned(), 200)].into(), [role.clone()].into());
+            let sum = server.sql("postgres", &lookup::probe_query());
+            primary.pooler_lookup.insert("postgres".to_owned(), sum.trim().to_owned());
+            let changes = lookup::changes(&blueprint, &all).len();
+            server.sql("postgres", &lookup::create_function(&blueprint.cluster, &all));
+            changes
+        };
+        assert_eq!([changes(), changes()], [1, 0]);
+        assert_eq!(server.sql("postgres", &known), expected);
+    }
+}
+
+#[test]
+fn a_new_standby_cluster_waits_for_the_roles_of_its_source() {
+    let keys = "databases = [{ name = 'app' }]\n[pooler]\n\
+                [standby_cluster]\nhosts = ['192.0.2.1']\npassword_file = 'password'\nsslmode = 'require'";
+    let (cluster, new) = (cluster(keys), without_backport(DEBIAN_13));
+    let of = |all: &BTreeMap<String, Facts>| Pooling::of(&cluster, cluster.pooler.as_ref().unwrap(), &all["lb1"], all);
+    assert!(of(&new).is_session && of(&new).roles.is_none());
+    let standby = Blueprint { cluster: cluster.clone(), ..blueprint("[pooler]") };
+    assert!(left_for_later(&standby, &new).is_some());
+    for (roles, is_session) in [(&["app"][..], false), (&["app", "by_hand"][..], true)] {
+        let all = running(TWO_ROLES, &new, roles);
+        assert_eq!((of(&all).is_session, left_for_later(&standby, &all)), (is_session, None));
+    }
+}
+
+#[test]
+fn session_pooling_begins_after_the_restarts_of_an_upgrade_unless_that_exposes_more() {
+    let (blueprint, affected) = (blueprint(TWO_ROLES), without_backport(DEBIAN_13));
+    for (before, restarts, expected) in [
+        ("[pooler]\nroles_trust_each_other = true", true, "transaction"),
+        ("[pooler]\nroles_trust_each_other = true", false, "session"),
+        ("[pooler]", true, "session"),
+    ] {
+        let mut all = running(before, &affected, &["app", "api"]);
+        let text = files_with(&blueprint, 0, &all).remove(CONFIG);
+        let primary = all.get_mut("db").unwrap();
+        primary.files.insert(CONFIG.to_owned(), FileFact { text, ..FileFact::default() });
+        // It runs without the library.
+        let active = UnitFact { active: "active".to_owned(), ..UnitFact::default() };
+        primary.units.extend(restarts.then(|| (POSTGRES_UNIT.to_owned(), active)));
+        assert_eq!(pooling(TWO_ROLES, &all), expected);
+        assert_eq!(left_for_later(&blueprint, &all).is_some(), expected == "transaction");
     }
 }

@@ -27,6 +27,7 @@ const PASSWORD: &str = "secret";
 
 pub(crate) fn install(site: &Site<'_>) -> Result<String> {
     site.extend("[pooler]\nroles_trust_each_other = true\nsession_databases = ['wiki']\nlost_standby_timeout = 3\n[postgres.parameters]\nmax_connections = 100")?;
+    site.extend("postgres.public_databases = ['shop', 'mail', 'wiki', 'from_template0', 'from_template1']")?;
     let said = site.converge()?;
     ensure!(said.text.contains(&format!(":{WRITE_PORT}")), "the summary lacks the pooler:\n{}", said.text);
     let cluster = site.cluster()?;
