@@ -57,10 +57,9 @@ async fn defaults_of_clients_are_not_those_of_agents() {
     let libraries =
         serde_json::json!({"postgresql": {"parameters": {"session_preload_libraries": "llvmjit_types.bc"}}});
     world.configure(&standby, libraries).await;
-    settle().await;
     let (former, heir) = (primary, standby);
+    wait_while!(world.member(&heir).connect().await.is_ok(), SOON, "the library is not missed\n{}", world.logs());
     world.await_heir(&heir, &former, SOON).await;
-    assert!(world.member(&heir).connect().await.is_err(), "the library is not missed");
     let mut parameters = none;
     parameters.insert("session_preload_libraries".to_owned(), serde_json::Value::Null);
     world.configure(&heir, serde_json::json!({"postgresql": {"parameters": parameters}})).await;
