@@ -53,7 +53,7 @@ fn describe(port: &Port) -> (&'static str, &'static str) {
         7000 => ("HAProxy statistics and metrics", "TLS, a password and `stats_networks`; read-only"),
         8008 => ("REST API", "TLS; all but health checks need a [password or a certificate](rest.md#access)"),
         8432 => ("pgBackRest", "mutual TLS"),
-        2181 => ("ZooKeeper; only as [legacy access](../guides/upgrade.md#close-the-legacy-access)", "none"),
+        2181 => ("unused; ZooKeeper's plaintext port", "closed"),
         2281 => ("ZooKeeper", "mutual TLS with the ZooKeeper CA; ACLs on the cluster's znodes"),
         2888 => ("ZooKeeper quorum", ZOOKEEPER_TLS),
         3888 => ("ZooKeeper election", ZOOKEEPER_TLS),

@@ -53,7 +53,6 @@ const SUBJECTS: &[(&str, &str)] = &[
     ("engine/passwords.rs", "changes PostgreSQL's passwords and reloads the agents"),
     ("engine/unlogged.rs", "warns of the unlogged tables that a switchover empties"),
     ("engine/plan/database.rs", "plans PostgreSQL's roles and passwords"),
-    ("inventory/legacy_access.rs", "names the inventory sections that close the legacy access"),
 ];
 
 /// The scripts that query PostgreSQL between their other commands, without a round trip to the installer.

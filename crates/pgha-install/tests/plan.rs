@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use pgha_core::config::Config;
+use pgha_core::config::{Clear, Config};
 use pgha_core::lease::timing::Profile;
 use pgha_core::postgres::parameters::start::LIBRARIES;
 use pgha_core::types::time::Millis;
@@ -497,25 +497,95 @@ fn the_primary_gets_a_longer_lease_last_and_a_shorter_one_first() {
 }
 
 #[test]
-fn a_stored_failsafe_mode_is_left_to_the_operator() {
+fn a_stored_failsafe_mode_is_migrated_once() {
     let keep = tempfile::tempdir().unwrap();
     let mut blueprint = blueprint(example("lab"), keep.path());
-    let mut all = in_use(&blueprint);
-    assert!(all["db1"].files["/etc/pgha/agent.toml"].text.as_ref().unwrap().contains("failsafe_mode = true"));
+    let current = in_use(&blueprint);
+    assert!(current["db1"].files["/etc/pgha/agent.toml"].text.as_ref().unwrap().contains("failsafe_mode = true"));
+    let mut released = current.clone();
+    edit(&mut released, manifest::PATH, "\"defaults\": ", "\"defaults\": 2, \"unread\": ");
     let (off, on) = (r#"{"failsafe_mode":false}"#, r#"{"failsafe_mode":true}"#);
-    for (inventory, stored, is_set, is_recommended) in [
-        (None, off, false, true),
-        (None, on, false, false),
-        (None, "{}", true, false),
-        (Some(false), off, false, false),
-        (Some(false), "{}", false, false),
-        (Some(true), off, true, false),
+    for (inventory, stored, all, is_set) in [
+        (None, off, &released, true),
+        (None, off, &current, false),
+        (None, on, &released, false),
+        (None, "{}", &current, true),
+        (Some(false), off, &released, false),
+        (Some(false), "{}", &current, false),
+        (Some(true), off, &current, true),
     ] {
+        let mut all = all.clone();
         blueprint.cluster.failsafe = inventory;
         all.get_mut("db1").unwrap().settings = Some(ClusterConfig::parse(stored.as_bytes()).unwrap());
         let plan = Plan::make(&blueprint, &all).unwrap();
         assert_eq!(plan.settings.iter().any(|it| it.name == "failsafe_mode"), is_set, "{inventory:?} {stored}");
-        assert_eq!(plan.to_string().contains("Recommended: set `failsafe = true`"), is_recommended, "{plan}");
+    }
+}
+
+/// Replaces text in a file, on all hosts that have it.
+fn edit(all: &mut BTreeMap<String, Facts>, path: &str, from: &str, to: &str) {
+    for file in all.values_mut().filter_map(|facts| facts.files.get_mut(path)) {
+        let text = file.text.as_ref().unwrap();
+        assert!(text.contains(from), "{path} lacks {from}");
+        *file = FileFact { text: Some(text.replace(from, to)), sum: "edited".to_owned(), ..file.clone() };
+    }
+}
+
+const ZOO_CFG: &str = "/etc/pgha/zookeeper/zoo.cfg";
+const AGENT_TOML: &str = "/etc/pgha/agent.toml";
+
+#[test]
+fn a_cluster_from_before_1_0_is_stopped_and_started_as_a_whole() {
+    let keep = tempfile::tempdir().unwrap();
+    let blueprint = blueprint(example("lab"), keep.path());
+    let current = in_use(&blueprint);
+    assert!(!Plan::make(&blueprint, &current).unwrap().stops_cluster);
+    let [mut format_1, mut format_3, mut half_way] = [(); 3].map(|()| current.clone());
+    let own = "authority = \"/etc/pgha/tls/ca.crt\"\ncertificate = \"/etc/pgha/tls/agent.pem\"\nkey = \"/etc/pgha/tls/agent.pem\"\n";
+    edit(&mut format_1, AGENT_TOML, &format!("[tls]\n{own}"), "");
+    for facts in format_1.values_mut() {
+        facts.files.remove(manifest::PATH);
+    }
+    edit(&mut format_3, manifest::PATH, "secrets_generation", "unread");
+    edit(&mut half_way, ZOO_CFG, "portUnification=false", "portUnification=true\nclientPort=2181");
+    let mut one_left = current.clone();
+    one_left.insert("db3".to_owned(), format_3["db3"].clone());
+    for mut all in [format_1, format_3, half_way, one_left] {
+        let plan = Plan::make(&blueprint, &all).unwrap();
+        assert!(plan.stops_cluster && plan.notices[0].starts_with("the cluster is stopped"), "{plan}");
+        assert!(!plan.to_string().contains("switchover closes"), "{plan}");
+        for host in &plan.hosts[..3] {
+            let starts = ["start pgha-zookeeper.service", "start pgha-agent.service"];
+            assert!(starts.iter().all(|start| summaries(host).contains(start)), "{plan}");
+        }
+        all.remove("db2");
+        let refusals = pgha_install::preflight::check(&blueprint, &all).refusals;
+        assert!(refusals.iter().any(|it| it.host.as_deref() == Some("db2") && it.what.contains("must stop every")));
+    }
+}
+
+#[test]
+fn the_access_that_1_0_has_kept_for_0_1_is_closed_while_the_cluster_serves() {
+    let keep = tempfile::tempdir().unwrap();
+    let mut blueprint = blueprint(example("lab"), keep.path());
+    let closed = blueprint.cluster.clone();
+    blueprint.cluster.tls = Tls::Allow;
+    blueprint.cluster.rest.clear = Clear::Everything;
+    blueprint.cluster.haproxy.stats_tls = false;
+    let mut all = in_use(&blueprint);
+    edit(&mut all, ZOO_CFG, "secureClientPort", "clientPort=2181\nsecureClientPort");
+    edit(&mut all, AGENT_TOML, "    \"host all postgres all reject\",\n", "");
+    edit(&mut all, manifest::PATH, "\"defaults\"", "\"legacy_access\": [\"zookeeper_plaintext\"], \"defaults\"");
+    let always = ["closes port 2181", "postgres can no longer connect remotely"];
+    let without_keys =
+        ["clients without TLS will be rejected", "REST API on other hosts need HTTPS", "statistics page"];
+    for (cluster, has_keys) in [(blueprint.cluster.clone(), true), (closed, false)] {
+        blueprint.cluster = cluster;
+        let plan = Plan::make(&blueprint, &all).unwrap();
+        let notices = plan.notices.join("\n");
+        assert!(!plan.stops_cluster && always.iter().all(|it| notices.contains(it)), "{notices}");
+        assert_eq!(without_keys.map(|it| notices.contains(it)), [!has_keys; 3], "{notices}");
+        assert!(plan.to_string().contains("-clientPort=2181"), "{plan}");
     }
 }
 
@@ -707,12 +777,11 @@ fn who_interrupts_somebody_comes_alone_and_the_primary_last() {
             notices: Vec::new(),
             disturbances: Vec::new(),
             lease_change: None,
-            recommendations: Vec::new(),
             hosts,
             pause: false,
             ensemble: None,
             settings: Vec::new(),
-            synchronous_gap: false,
+            stops_cluster: false,
             database: DatabasePlan::default(),
             leaving: Vec::new(),
         };
@@ -841,7 +910,7 @@ fn with_ensemble(blueprint: &Blueprint) -> BTreeMap<String, Facts> {
     for name in ["db1", "db2", "db3"] {
         let facts = all.get_mut(name).unwrap();
         facts.stored_voters.clone_from(&voters);
-        facts.ensemble = Some(Ensemble { version: 1, voters: voters.clone(), lists_clients: false });
+        facts.ensemble = Some(Ensemble { version: 1, voters: voters.clone() });
     }
     all
 }

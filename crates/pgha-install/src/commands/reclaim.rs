@@ -57,7 +57,7 @@ pub(crate) async fn run(context: &Context, request: &Request<'_>) -> Result<Outc
     if context.options.read_only && plan.changes() > 0 {
         return Ok(Outcome::Planned(plan.changes()));
     }
-    // The upgrade from format 1 needs new certificates from its first pass.
+    // The migration from format 1 needs new certificates.
     Box::pin(renew(context, request.reissue, request.offline || survey.is_format_1())).await
 }
 

@@ -32,7 +32,7 @@ pub(crate) async fn reconfigure(run: &Run<'_>, progress: Progress) -> Result<(),
     let now = reports.into_iter().max_by_key(|(_, it)| it.voters.moved(&wanted).0.len());
     let Some((server, ensemble)) = now else { return Ok(()) };
     let voters = ensemble.voters.next(wanted, &serving, progress);
-    if voters == ensemble.voters && !ensemble.lists_clients {
+    if voters == ensemble.voters {
         return Ok(());
     }
     run.stage("ZooKeeper ensemble");

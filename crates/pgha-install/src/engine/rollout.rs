@@ -10,7 +10,6 @@ use crate::host::facts::Facts;
 use crate::host::manifest::Manifest;
 use crate::inventory::model::{Cluster, Host, REST_PORT};
 use crate::roles::descriptor::Importance;
-use crate::roles::legacy::{Order, is_format_1};
 use crate::roles::{Phase, member_has_moved, member_has_returned, registry};
 
 /// The hosts that have changes, in three consecutive groups.
@@ -54,10 +53,7 @@ impl<'a> Rollout<'a> {
                 rollout.new.push(plan);
             }
         }
-        let last = Order::of(cluster, all).last;
-        rollout.rolling.sort_by_key(|plan| {
-            (last.as_ref() == Some(&plan.host), find(&plan.host).map(|(host, facts)| importance(host, facts)))
-        });
+        rollout.rolling.sort_by_key(|plan| find(&plan.host).map(|(host, facts)| importance(host, facts)));
         // A manual failover is possible in a pause, so the primary's lease must never outlast a standby's wait or promise.
         // The primary gets a shorter lease first, and a longer one last.
         if let Some((primary, change)) = &plan.lease_change {
@@ -83,7 +79,7 @@ pub(crate) fn awaits_admission(cluster: &Cluster, host: &Host, all: &BTreeMap<St
 
 /// Whether a host is not installed yet, or gains a role for which the other hosts must be reconfigured first.
 fn is_new(cluster: &Cluster, host: &Host, facts: &Facts) -> bool {
-    let Some(manifest) = Manifest::of(facts) else { return !is_format_1(facts) };
+    let Some(manifest) = Manifest::of(facts) else { return true };
     registry::on(cluster, host).iter().any(|role| role.restarts().joins_last() && !manifest.has_unit(role.main_unit()))
 }
 

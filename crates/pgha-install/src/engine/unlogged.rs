@@ -25,7 +25,7 @@ pub(crate) async fn warn(
 ) {
     let leads = |remote: &&Remote<'_>| all.get(remote.host.name.as_str()).is_some_and(Facts::is_primary);
     let Some(primary) = remotes.iter().find(leads) else { return };
-    if blueprint.cluster.members().all(|member| member.name == primary.host.name) {
+    if plan.stops_cluster || blueprint.cluster.members().all(|member| member.name == primary.host.name) {
         return;
     }
     let restarts = settings_awaiting_restart(blueprint, primary.host, all).is_ok_and(|settings| !settings.is_empty());

@@ -12,8 +12,6 @@ pub struct Ensemble {
     pub version: i64,
     /// The servers that vote.
     pub voters: Voters,
-    /// The configuration includes the servers' plaintext client ports, which override their own settings.
-    pub lists_clients: bool,
 }
 
 impl Ensemble {
@@ -21,8 +19,7 @@ impl Ensemble {
     pub fn read(text: &str) -> Option<Self> {
         let version = text.lines().find_map(|line| line.strip_prefix("version="))?;
         let voters = Some(Voters::read(text)).filter(|voters| !voters.0.is_empty())?;
-        let lists_clients = text.lines().any(|line| line.starts_with("server.") && line.contains(';'));
-        Some(Self { version: i64::from_str_radix(version.trim(), 16).ok()?, voters, lists_clients })
+        Some(Self { version: i64::from_str_radix(version.trim(), 16).ok()?, voters })
     }
 }
 
@@ -133,8 +130,6 @@ mod tests {
         assert_eq!(Voters::read(&ensemble.voters.lines().join("\n")), ensemble.voters);
         assert_eq!(Ensemble::read("This ZooKeeper instance is not currently serving requests\n"), None);
         assert_eq!(observer_line(4, &at("db4")), "server.4=db4:2888:3888:observer");
-        let without = conf.replace(";0.0.0.0:2181", "");
-        assert!(ensemble.lists_clients && !Ensemble::read(&without).unwrap().lists_clients);
     }
 
     #[test]

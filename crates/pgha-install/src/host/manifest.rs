@@ -1,13 +1,12 @@
 //! The manifest on each host: which installation manages it and what was installed, so that a later run knows what to remove.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use pgha_core::postgres::version::PgVersion;
 use serde::{Deserialize, Serialize};
 
 use crate::credentials::secrets::Secrets;
 use crate::host::facts::Facts;
-use crate::inventory::LegacyAccess;
 use crate::inventory::model::Cluster;
 
 /// The installer's state directory on a host.
@@ -33,9 +32,6 @@ pub struct Manifest {
     pub cluster: String,
     /// The ID and digest of every resource; for a file, the digest is its checksum.
     pub resources: BTreeMap<String, String>,
-    /// What the cluster has kept since its upgrade from format 1.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub legacy_access: BTreeSet<LegacyAccess>,
     /// The revision of the stored defaults that the cluster has been migrated to.
     #[serde(default)]
     pub defaults: u32,
@@ -49,24 +45,10 @@ pub struct Manifest {
 
 impl Manifest {
     /// The manifest of a host with these resources.
-    pub fn new(
-        cluster: &Cluster,
-        secrets: &Secrets,
-        resources: BTreeMap<String, String>,
-        legacy_access: BTreeSet<LegacyAccess>,
-        defaults: u32,
-    ) -> Self {
+    pub fn new(cluster: &Cluster, secrets: &Secrets, resources: BTreeMap<String, String>, defaults: u32) -> Self {
         let postgres = cluster.version;
         let (installation, cluster) = (secrets.installation().to_owned(), cluster.name.to_string());
-        Self {
-            installation,
-            cluster,
-            resources,
-            legacy_access,
-            defaults,
-            postgres,
-            secrets_generation: secrets.generation(),
-        }
+        Self { installation, cluster, resources, defaults, postgres, secrets_generation: secrets.generation() }
     }
 
     /// Keeps the masks and directories of earlier manifests. They stay on the host until it leaves the cluster.
@@ -82,6 +64,12 @@ impl Manifest {
     /// The manifest of a host. An unreadable one counts as missing, and the next run rewrites it.
     pub fn of(facts: &Facts) -> Option<Self> {
         serde_json::from_str(facts.files.get(PATH)?.text.as_ref()?).ok()
+    }
+
+    /// Whether version 0.2 or 0.3 has made the last run on a host. Since 1.0.0, every manifest has `secrets_generation`.
+    pub(crate) fn predates_1_0(facts: &Facts) -> bool {
+        let text = [PATH, BEGUN].into_iter().find_map(|path| facts.files.get(path)?.text.as_deref());
+        text.is_some_and(|text| serde_json::from_str::<Self>(text).is_ok() && !text.contains("\"secrets_generation\""))
     }
 
     /// Whether it lists this unit.

@@ -19,7 +19,6 @@ use super::backups::{Backups, S3};
 use super::clone::CloneSource;
 use super::hooks::Hooks;
 pub use super::host::Host;
-use super::legacy_access::LegacyAccess;
 use super::network::{AllowedNetwork, Families};
 use super::pooler::Pooler;
 use super::repository::Repository;
@@ -110,8 +109,6 @@ pub struct Cluster {
     pub superuser: Vec<AllowedNetwork>,
     /// Whether PostgreSQL clients must use TLS.
     pub tls: Tls,
-    /// The legacy access for which the inventory sets no key: an upgraded cluster keeps it, whatever the fields above say.
-    pub undecided: BTreeSet<LegacyAccess>,
     /// Extension packages for the database hosts.
     pub packages: Vec<String>,
     /// An additional source of PostgreSQL's packages.

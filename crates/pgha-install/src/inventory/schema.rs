@@ -271,11 +271,11 @@ pub enum ReadBalance {
 #[derive(Debug, Clone, Default, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ZookeeperSection {
-    /// Closes the plaintext port that an upgraded cluster has kept.
+    /// Has no effect: ZooKeeper always requires TLS.
     pub tls: Option<ZookeeperTls>,
 }
 
-/// There is no way back to plaintext: the znodes keep their ACL.
+/// The only value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ZookeeperTls {

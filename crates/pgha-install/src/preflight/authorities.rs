@@ -7,12 +7,11 @@ use crate::host::manifest::Manifest;
 use crate::inventory::model::Host;
 use crate::roles::descriptor::{Credential, Findings, Refusal};
 use crate::roles::holdings::credential_files;
-use crate::roles::legacy::is_format_1;
 use crate::roles::{Blueprint, registry};
 
 pub(super) fn check(blueprint: &Blueprint, known: &[(&Host, &Facts)], findings: &mut Findings) {
-    // An earlier refusal, as of another cluster's hosts, names the cause better. In format 1, only pgBackRest uses the CA.
-    if !findings.refusals.is_empty() || known.iter().any(|(_, facts)| is_format_1(facts)) {
+    // An earlier refusal, as of another cluster's hosts, names the cause better.
+    if !findings.refusals.is_empty() {
         return;
     }
     let Some(authority) = Authority::ALL.into_iter().find(|ca| differs(blueprint, known, *ca)) else { return };

@@ -8,7 +8,7 @@ mod credentials;
 mod disks;
 mod duplicates;
 mod families;
-mod format1;
+mod migration;
 mod outdated;
 mod ownership;
 mod platform;
@@ -59,7 +59,7 @@ pub fn check(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Findings {
     credentials::check_passwords(blueprint, &reachable, &mut findings);
     credentials::check_unknown(blueprint, &mut findings);
     credentials::check_issuable(blueprint, all, &mut findings);
-    format1::check(blueprint, all, &mut findings);
+    migration::check(blueprint, all, &mut findings);
     findings.remarks.extend(blueprint.left_for_later(all).map(str::to_owned));
     findings.remarks.extend(warnings(blueprint, all));
     findings.remarks.extend(credentials::rotation_in_progress(&blueprint.pki).map(str::to_owned));

@@ -116,7 +116,7 @@ fn three_members(directory: &Path) -> Blueprint {
 }
 
 fn manifest_file(blueprint: &Blueprint) -> FileFact {
-    let written = manifest::Manifest::new(&blueprint.cluster, &blueprint.secrets, BTreeMap::new(), BTreeSet::new(), 0);
+    let written = manifest::Manifest::new(&blueprint.cluster, &blueprint.secrets, BTreeMap::new(), 0);
     FileFact { text: Some(written.text()), ..FileFact::default() }
 }
 

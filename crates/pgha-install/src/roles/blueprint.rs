@@ -3,13 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::binaries::Programs;
-use super::legacy;
-use super::tls_migration::TlsStage;
 use crate::credentials::pki::Pki;
 use crate::credentials::secrets::Secrets;
 use crate::host::facts::Facts;
 use crate::host::manifest::Manifest;
-use crate::inventory::LegacyAccess;
 use crate::inventory::model::{Cluster, Host, Leaving};
 
 /// The inventory, credentials and binaries to install.
@@ -71,14 +68,5 @@ impl HostContext<'_> {
     /// Whether the host's services listen on IPv6. They could not start on a host where it is disabled.
     pub(crate) fn listens_on_ipv6(&self) -> bool {
         self.cluster.families.has_ipv6() && self.facts.has_ipv6()
-    }
-
-    /// The stage of the TLS migration after this pass.
-    pub(super) fn tls_stage(&self) -> TlsStage {
-        TlsStage::next(self.cluster, self.all)
-    }
-
-    pub(super) fn keeps(&self, access: LegacyAccess) -> bool {
-        legacy::kept(self.cluster, self.all).contains(&access)
     }
 }

@@ -1,14 +1,10 @@
 //! The libpq and JDBC connection strings that the installer prints for the balancers' ports.
 
-use std::collections::BTreeMap;
-
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::blueprint::Blueprint;
 use super::client_timeouts::ClientTimeouts;
 use super::haproxy::names::CA_FILE;
-use super::postgres::tls::postgres_tls;
-use crate::host::facts::Facts;
 use crate::inventory::address::HostAddress;
 use crate::inventory::model::{ClientPath, Cluster, Database};
 use crate::inventory::{Role, Tls};
@@ -23,11 +19,11 @@ pub(crate) struct ConnectionStrings<'a> {
 
 impl<'a> ConnectionStrings<'a> {
     /// `None` if there is no database or no balancer.
-    pub(crate) fn of(blueprint: &'a Blueprint, all: &BTreeMap<String, Facts>) -> Option<Self> {
+    pub(crate) fn of(blueprint: &'a Blueprint) -> Option<Self> {
         let cluster = &blueprint.cluster;
         cluster.with(Role::Haproxy).next()?;
         // Until an adoption is finished, the source may answer, which has no certificate of the cluster.
-        let has_tls = postgres_tls(cluster, all) != Tls::Off && cluster.adopt.is_none();
+        let has_tls = cluster.tls != Tls::Off && cluster.adopt.is_none();
         let ca_file = if cluster.haproxy.is_local { CA_FILE.into() } else { blueprint.pki.file_for_clients() };
         let ca_file = has_tls.then(|| percent_encoded(&ca_file.to_string_lossy()));
         Some(Self { cluster, database: example_database(cluster)?, ca_file })

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use pgha_core::postgres::parameters::defaults::REVISION;
+
 use super::blueprint::{Blueprint, HostContext};
+use super::cluster_settings::defaults;
 use super::descriptor::Credential;
 use super::holdings::credential_files;
 use super::package_sources::repository;
@@ -12,7 +15,6 @@ use super::pgbouncer::pooling;
 use super::postgres::tls;
 use super::steps::{Step, StepBuilder};
 use super::template::RenderError;
-use super::tls_migration::TlsStage;
 use super::{adoption, base, registry, site};
 use crate::host::facts::{Facts, Probes};
 use crate::host::{lost_hosts, manifest, run_log};
@@ -75,18 +77,13 @@ impl Blueprint {
         Ok(probes)
     }
 
-    /// Whether this pass moves the agents to ZooKeeper's TLS port.
-    pub(crate) fn changes_port(&self, all: &BTreeMap<String, Facts>) -> bool {
-        TlsStage::next(&self.cluster, all) == TlsStage::Used
-    }
-
     /// Describes a change that this pass starts and another pass must complete.
     pub fn left_for_later(&self, all: &BTreeMap<String, Facts>) -> Option<&'static str> {
-        let is_migrating = TlsStage::next(&self.cluster, all) < TlsStage::Required;
-        let servers = is_migrating.then_some("ZooKeeper and its clients switch to mutual TLS, one step per pass");
+        let is_behind = !self.cluster.hosts.is_empty() && defaults::revision(all) < REVISION;
+        let settings = is_behind.then_some("a second pass completes the migration of the stored settings");
         let access = clone::pending_on(&self.cluster, all)
             .map(|_| "a second pass removes the credentials of the clone's source");
-        servers
+        settings
             .or(access)
             .or_else(|| tls::left_for_later(&self.cluster, all))
             .or_else(|| pooling::left_for_later(self, all))

@@ -17,7 +17,7 @@ mod desired_state;
 pub(crate) mod haproxy;
 pub(crate) mod holdings;
 pub(crate) mod keepalived;
-pub mod legacy;
+pub(crate) mod migration;
 mod package_sources;
 pub mod pairing;
 pub(crate) mod pgbackrest;
@@ -27,7 +27,6 @@ pub mod registry;
 pub(crate) mod site;
 mod steps;
 pub mod template;
-mod tls_migration;
 pub(crate) mod zookeeper;
 
 pub use base::sudoers::operator_commands;

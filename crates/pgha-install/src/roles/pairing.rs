@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use super::blueprint::Blueprint;
 use super::postgres::has_current_passwords;
 use super::postgres::names::SECRETS;
-use super::{legacy, site};
+use super::{migration, site};
 use crate::host::facts::Facts;
 use crate::host::manifest::Manifest;
-use crate::inventory::{LegacyAccess, Role};
+use crate::inventory::Role;
 use crate::resource::Resource as _;
 use crate::roles::postgres::restarts::{changes_timing, settings_awaiting_restart};
 
@@ -54,12 +54,10 @@ impl<'a> Site<'a> {
             return Some(format!("its host {} is unreachable; bring it back, or remove it", host.name));
         }
         if self.all.values().any(|facts| Manifest::of(facts).is_none())
+            || migration::is_needed(cluster, self.all)
             || self.blueprint.left_for_later(self.all).is_some()
         {
             return Some("its installation or upgrade is incomplete; apply its inventory first".to_owned());
-        }
-        if legacy::kept(cluster, self.all).contains(&LegacyAccess::PostgresOwnCertificates) {
-            return Some(LegacyAccess::PostgresOwnCertificates.notice());
         }
         let Some((primary, theirs)) = self.members().find(|(_, facts)| facts.is_primary()) else {
             return Some("it has no primary; see `pgha-install status` for its inventory".to_owned());

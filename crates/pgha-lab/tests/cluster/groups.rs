@@ -319,14 +319,12 @@ pub(crate) fn monitoring() -> Group {
 
 pub(crate) fn upgrade() -> Group {
     let after_upgrade = [
+        Section::new("runs-this-version", upgrade::runs_this_version),
         Section::new("no-changes-after", upgrade::no_changes_after),
         Section::new("rows-and-settings", upgrade::data::rows_and_settings),
         Section::new("restore-old-backup", upgrade::data::restore),
         Section::new("replay-journals", upgrade::data::replay),
         Section::new("failover-after", upgrade::failover),
-        // After a failover, like the calls before: only an agent that has promoted its server reports `takeover`.
-        Section::new("calls-after", upgrade::calls::compare).after("failover-after"),
-        Section::new("close-legacy-access", upgrade::close_legacy_access),
     ];
     let mut sections = vec![
         Section::new("install-release", upgrade::install_release),
@@ -334,10 +332,10 @@ pub(crate) fn upgrade() -> Group {
         Section::new("reclaim-plan", control_node::plan_for_release).after("install-release"),
         Section::new("write", upgrade::data::write).after("install-release"),
         Section::new("failover-before", upgrade::failover).after("write"),
-        Section::new("calls-before", upgrade::calls::record).after("failover-before"),
-        Section::new("upgrade", upgrade::upgrade).after("calls-before"),
+        Section::new("upgrade", upgrade::upgrade).after("failover-before"),
+        Section::new("access-closed", upgrade::access::is_closed).after("upgrade"),
     ];
-    sections.extend(after_upgrade.map(|section| section.after("upgrade")));
+    sections.extend(after_upgrade.map(|section| section.after("access-closed")));
     Group::new(sections)
 }
 

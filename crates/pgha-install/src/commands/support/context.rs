@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use super::error::CommandError;
 use super::prompts::{Answer, Prompts};
+use super::unmigrated::require_migrated;
 use crate::engine::interrupt::Interrupt;
 use crate::engine::outcome::Outcome;
 use crate::engine::stages::{self, Hosts, RunOptions};
@@ -95,7 +96,11 @@ impl Context {
         let (keyring, options) = (self.keyring()?, self.run_options());
         let outcome = match stages::connect(blueprint, options, &reporter, &trust, keyring).await {
             Ok(hosts) => {
-                let (Ok(outcome) | Err(outcome)) = Box::pin(body(&hosts)).await;
+                let checked = Box::pin(require_migrated(&blueprint.cluster, &hosts.remotes, options.verb)).await;
+                let (Ok(outcome) | Err(outcome)) = match checked {
+                    Ok(()) => Box::pin(body(&hosts)).await,
+                    Err(failure) => Err(hosts.fail(failure)),
+                };
                 stages::disconnect(&hosts.remotes).await;
                 outcome
             }

@@ -12,4 +12,5 @@ pub(super) mod prompts;
 mod source_ca;
 pub(super) mod unfinished_adoption;
 pub(super) mod unfinished_upgrade;
+mod unmigrated;
 pub(super) mod workflow_run;

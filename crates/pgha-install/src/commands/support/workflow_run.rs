@@ -5,6 +5,7 @@ use futures_util::future::join_all;
 use super::context::Context;
 use super::error::CommandError;
 use super::unfinished_upgrade::require_no_upgrade;
+use super::unmigrated::require_migrated;
 use crate::engine::stages;
 use crate::engine::workflow::{self, Identity, Progress, Schedule, Step, Store, Workflow, WorkflowError as _};
 use crate::host::remote::Remote;
@@ -48,6 +49,8 @@ impl<'a, T> WorkflowRun<'a, T> {
             // The run of the first step reports the hosts that are unreachable.
             remotes.extend(session?.ok().map(|session| Remote { host, session }));
         }
+        let checked = Box::pin(require_migrated(cluster, &remotes, context.options.verb)).await;
+        checked.map_err(|it| CommandError::from_failure(it, &reporter))?;
         if changes_members {
             let checked = require_no_upgrade(&remotes, context.options.verb).await;
             checked.map_err(|it| CommandError::from_failure(it, &reporter))?;

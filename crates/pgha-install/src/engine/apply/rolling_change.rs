@@ -9,7 +9,6 @@ use crate::engine::gates::{
     member_findings,
 };
 use crate::output::event::Failure;
-use crate::roles::legacy::is_format_1;
 use crate::roles::{Phase, upgrade_state};
 
 /// The phases that set up a host. The remaining one needs a primary.
@@ -29,14 +28,12 @@ pub(super) async fn rolling_change<'a>(
         run.check_quorum_without(remote).await?;
     }
     let was_running = is_member && run.runs_member(&plan.host);
-    let expects_health = is_member && !paused && !run.plan.synchronous_gap;
+    let expects_health = is_member && !paused;
     // `pghactl wait` and `restart` need every member, so the others are awaited directly, and restarts stay pending.
     let has_reserve =
         run.blueprint.cluster.hosts.iter().any(|it| upgrade_state::is_reserve(&it.name, run.facts.values()));
-    // Its `pghactl` has no `wait`, and its agent has no findings to compare with.
-    let is_legacy = run.facts.get(&plan.host).is_some_and(is_format_1);
     // If the member is out of service, this change may be the fix, or may revert the change that broke it.
-    if expects_health && was_running && !is_legacy && !is_out_of_service(remote).await? {
+    if expects_health && was_running && !is_out_of_service(remote).await? {
         let members: Vec<_> = run.members().collect();
         if has_reserve {
             for member in members {
@@ -66,9 +63,7 @@ pub(super) async fn rolling_change<'a>(
             // A restart that an operator has postponed stays pending.
             await_healthy(remote, agents, HEALTH_AFTER, SETTLE).await?;
         }
-        if !is_legacy {
-            check_settings_applied(remote, &findings).await?;
-        }
+        check_settings_applied(remote, &findings).await?;
     }
     write_manifest_early((remote, plan)).await
 }

@@ -4,11 +4,12 @@ use futures_util::future::{join_all, try_join_all};
 
 use super::context::{Run, Work};
 use super::external_source;
+use super::migration::{start_former_primary, stop_and_replace};
 use super::rolling_change::{HOST_PHASES, rolling_change};
 use super::steps::{INTERRUPTED, apply_change, mark_restarts, write_manifest};
 use crate::engine::control::{change_settings, mark_pause, pause_failover, resume_failover, unmark_pause};
 use crate::engine::databases::create_databases;
-use crate::engine::gates::{await_zookeeper, check_zookeeper_tls_port};
+use crate::engine::gates::await_zookeeper;
 use crate::engine::leave::{clean_leaving, stop_leaving};
 use crate::engine::outcome::Outcome;
 use crate::engine::passwords::change_passwords;
@@ -20,7 +21,6 @@ use crate::host::ensemble::Progress;
 use crate::host::facts::Facts;
 use crate::host::manifest::PAUSED;
 use crate::host::remote::Remote;
-use crate::inventory::model::Host;
 use crate::output::event::{Event, Failure};
 use crate::resource::ChangeKind;
 use crate::roles::base::firewall;
@@ -29,6 +29,12 @@ use crate::roles::{Phase, registry};
 
 /// Applies the plan, and verifies the result.
 pub(crate) async fn apply_and_verify(run: &Run<'_>) -> Result<(), Outcome> {
+    if run.plan.stops_cluster {
+        let primary = Box::pin(migrate(run)).await.inspect_err(|_| {
+            run.remark("the migration is unfinished, and the cluster may be stopped: run again to continue".to_owned());
+        })?;
+        return Box::pin(complete(run, primary)).await;
+    }
     relax_strict_mode(run).await.map_err(|failure| run.fail(failure))?;
     change_passwords(run).await?;
     stop_leaving(run).await?;
@@ -37,12 +43,6 @@ pub(crate) async fn apply_and_verify(run: &Run<'_>) -> Result<(), Outcome> {
     }
     Box::pin(external_source::check(run)).await.map_err(|failure| run.fail(failure))?;
     let rollout = Rollout::of(run.plan, &run.blueprint.cluster, run.facts);
-    if run.blueprint.changes_port(run.facts) {
-        let runs =
-            |server: &&Remote<'_>| run.facts.get(server.host.name.as_str()).is_some_and(registry::runs_zookeeper);
-        let servers: Vec<&Host> = run.zookeepers().filter(runs).map(|server| server.host).collect();
-        run.judge(&join_all(run.members().map(|member| check_zookeeper_tls_port(member, &servers))).await)?;
-    }
     if run.plan.pause {
         pause(run).await.map_err(|failure| run.fail(failure))?;
     }
@@ -61,6 +61,17 @@ pub(crate) async fn apply_and_verify(run: &Run<'_>) -> Result<(), Outcome> {
         primary = run.await_members().await?;
     }
     Box::pin(complete(run, primary)).await
+}
+
+/// Changes all hosts at once, while the cluster is stopped. Returns the primary.
+async fn migrate<'a>(run: &Run<'a>) -> Result<&'a Remote<'a>, Outcome> {
+    let all = run.work(&run.plan.hosts.iter().collect::<Vec<_>>());
+    stop_and_replace(run, &all).await?;
+    run.judge(&join_all(all.iter().copied().map(open_firewall)).await)?;
+    in_parallel(run, &all, &[Phase::Ensemble]).await?;
+    reconfigure(run, Progress::Complete).await.map_err(|failure| run.fail(failure))?;
+    in_parallel(run, &all, &[Phase::Services, Phase::Agents]).await?;
+    run.await_members().await
 }
 
 /// Turns strict mode off ahead of the other settings, so that commits do not wait for a standby that this run stops.
@@ -148,8 +159,11 @@ async fn apply_phase<'a>(run: &Run<'a>, phase: Phase, hosts: &[Work<'a>]) -> Res
         return Ok(());
     }
     run.stage(phase.title());
-    let no_agent_runs = !run.facts.values().any(registry::runs_agent);
-    if phase == Phase::Agents && no_agent_runs {
+    let no_agent_runs = run.plan.stops_cluster || !run.facts.values().any(registry::runs_agent);
+    if phase == Phase::Agents
+        && no_agent_runs
+        && !Box::pin(start_former_primary(run, &mut others)).await.map_err(|failure| run.fail(failure))?
+    {
         // The first database host starts alone, so that it is the one that initializes a new cluster.
         let (remote, plan) = others.remove(0);
         run.judge(&[run.host(phase, remote, plan).await])?;

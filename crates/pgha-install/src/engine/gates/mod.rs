@@ -32,4 +32,4 @@ pub(crate) use settings::{Warnings, await_pending_restart, check_settings_applie
 pub(crate) use source::await_streaming;
 pub(crate) use standby::await_healthy_member;
 pub(crate) use virtual_ip::{TAKEOVER, await_backup, await_holder, await_reachable, holds_address};
-pub(crate) use zookeeper::{await_voters, await_zookeeper, check_quorum_without, check_zookeeper_tls_port};
+pub(crate) use zookeeper::{await_voters, await_zookeeper, check_quorum_without, check_zookeeper_port};

@@ -36,10 +36,10 @@ pub(crate) async fn await_zookeeper(remote: &Remote<'_>) -> Result<(), Failure> 
     Err(remote.failure(step, cause))
 }
 
-/// Waits until this host's server reports these voters, without client ports.
+/// Waits until this host's server reports these voters.
 pub(crate) async fn await_voters(remote: &Remote<'_>, step: &str, wanted: &Voters) -> Result<(), Failure> {
     let check = async || {
-        let is_applied = read_ensemble(remote).await?.is_some_and(|now| now.voters == *wanted && !now.lists_clients);
+        let is_applied = read_ensemble(remote).await?.is_some_and(|now| now.voters == *wanted);
         Ok(if is_applied { Verdict::Passed(()) } else { Verdict::Pending(()) })
     };
     let cause = "the ensemble does not list the requested servers after the reconfiguration";
@@ -80,21 +80,15 @@ async fn has_quorum(remote: &Remote<'_>) -> Result<bool, Failure> {
     Ok(judge_srvr(&output.stdout) == Verdict::Passed(()))
 }
 
-/// Fails if this member cannot connect to the TLS port of one of the `servers`, which its agent is about to use.
-pub(crate) async fn check_zookeeper_tls_port(remote: &Remote<'_>, servers: &[&Host]) -> Result<(), Failure> {
-    let step = "check TLS access to ZooKeeper";
+/// Fails if a firewall drops this member's connections to one of the `servers`, which need not listen yet.
+pub(crate) async fn check_zookeeper_port(remote: &Remote<'_>, servers: &[&Host]) -> Result<(), Failure> {
+    const TIMED_OUT: u32 = 124;
+    let step = "check the access to ZooKeeper";
     for server in servers {
-        let command = format!(
-            "timeout 5 bash -c 'exec 3<>/dev/tcp/{}/{ZOOKEEPER_TLS_PORT}' 2>&1 || {{ echo no answer; exit 1; }}",
-            server.cluster_address
-        );
-        let output = remote.run(step, &command, &[], Duration::from_secs(20)).await?;
-        if !output.ok() {
-            let cause = format!("port {ZOOKEEPER_TLS_PORT} of {}: {}", server.name, output.error_summary());
-            return Err(Failure {
-                hint: Some("open that port between the hosts, like port 2181, and run again".to_owned()),
-                ..remote.failure(step, cause)
-            });
+        let command = format!("timeout 5 bash -c 'exec 3<>/dev/tcp/{}/{ZOOKEEPER_TLS_PORT}'", server.cluster_address);
+        if remote.run(step, &command, &[], Duration::from_secs(20)).await?.status == TIMED_OUT {
+            let cause = format!("port {ZOOKEEPER_TLS_PORT} of {} does not answer", server.name);
+            return Err(remote.failure(step, cause).with_hint("open that port between the hosts, and run again"));
         }
     }
     Ok(())

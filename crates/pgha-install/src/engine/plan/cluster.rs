@@ -17,8 +17,7 @@ use crate::host::facts::Facts;
 use crate::host::manifest;
 use crate::roles::cluster_settings::{self, SettingChange};
 use crate::roles::cluster_settings::{defaults, failsafe, strict};
-use crate::roles::legacy::Order;
-use crate::roles::{Blueprint, changes_timing, compare_lease, registry, upgrade_state};
+use crate::roles::{Blueprint, changes_timing, compare_lease, migration, registry, upgrade_state};
 
 /// All changes of one pass.
 #[derive(Debug, Clone, Serialize, schemars::JsonSchema)]
@@ -41,11 +40,9 @@ pub struct Plan {
     pub ensemble: Option<EnsembleChange>,
     /// In the cluster's settings.
     pub settings: Vec<SettingChange>,
-    /// Changes that are left to the operator, because they would override a stored setting.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub recommendations: Vec<&'static str>,
-    /// During the upgrade from format 1, the primary is without a synchronous standby for a time.
-    pub synchronous_gap: bool,
+    /// The run stops all members and ZooKeeper, to migrate them from a version before 1.0.
+    #[serde(skip)]
+    pub stops_cluster: bool,
     /// Inside the database, whichever host is the primary by then.
     pub database: DatabasePlan,
 }
@@ -54,10 +51,12 @@ impl Plan {
     /// Compares the desired state with the facts of the reachable hosts.
     pub fn make(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Result<Self, PlanError> {
         let cluster = &blueprint.cluster;
+        let stops_cluster = migration::is_needed(cluster, all);
+        let stopped = stops_cluster.then(|| migration::stopped(all));
         let reachable = cluster.hosts.iter().filter(|host| all.contains_key(host.name.as_str()));
         let hosts: Vec<HostPlan> = reachable
             .map(|host| {
-                HostPlan::make(blueprint, host, all)
+                HostPlan::make(blueprint, host, stopped.as_ref().unwrap_or(all))
                     .map_err(|source| PlanError::Render { host: host.name.to_string(), source })
             })
             .collect::<Result<_, _>>()?;
@@ -68,13 +67,12 @@ impl Plan {
         });
         let current = all.values().find_map(|facts| facts.settings.as_ref());
         let named = current.into_iter().flat_map(|config| cluster_settings::changes(cluster, config));
-        let unset = current.and_then(|config| failsafe::change(cluster, config));
+        let unset = current.and_then(|config| failsafe::change(cluster, config, defaults::recorded(all)));
         let runs = |name: &NodeName| all.contains_key(name.as_str()) && !upgrade_state::is_reserve(name, all.values());
         let strict = current.map(|config| strict::changes(cluster, config, |host| runs(&host.name)));
-        let advice = current.and_then(|config| failsafe::recommendation(cluster, config));
         let primary = all.iter().find(|(_, facts)| facts.is_primary());
         let (alive, paused) = (all.values().any(Facts::is_in_use), all.values().any(|facts| facts.paused));
-        let differs = all.values().any(|facts| changes_timing(blueprint, facts));
+        let differs = !stops_cluster && all.values().any(|facts| changes_timing(blueprint, facts));
         let unreachable = cluster.members().find(|member| !all.contains_key(member.name.as_str()));
         if let Some(unreachable) = unreachable.filter(|_| alive && differs) {
             return Err(PlanError::TimingNeedsAll { host: unreachable.name.to_string() });
@@ -99,8 +97,7 @@ impl Plan {
                 .chain(unset)
                 .chain(strict.unwrap_or_default())
                 .collect(),
-            recommendations: advice.filter(|_| !cluster.hosts.is_empty()).into_iter().collect(),
-            synchronous_gap: Order::of(cluster, all).has_gap,
+            stops_cluster,
             database,
         };
         plan.notices = plan.dangers(alive);
@@ -119,8 +116,7 @@ impl Plan {
             lease_change: None,
             ensemble: None,
             settings: Vec::new(),
-            recommendations: Vec::new(),
-            synchronous_gap: false,
+            stops_cluster: false,
             database,
         }
     }

@@ -9,8 +9,9 @@ use crate::resource::sql::Name;
 use crate::roles::cluster_settings::SettingChange;
 
 impl Plan {
-    /// One sentence per consequence. Disturbances count only if the cluster is running (`alive`).
+    /// One sentence per consequence. Disturbances count only if the cluster is running (`alive`), or is migrated.
     pub fn dangers(&self, alive: bool) -> Vec<String> {
+        let alive = alive || self.stops_cluster;
         let mut dangers = if alive { self.disturbances.clone() } else { Vec::new() };
         if self.hosts.is_empty() && !self.leaving.is_empty() {
             dangers.push("the cluster will be destroyed: no hosts remain".to_owned());
@@ -47,13 +48,6 @@ impl Plan {
                 .into_iter()
                 .cloned(),
         );
-        if self.synchronous_gap {
-            dangers.push(
-                "until the primary and a standby are both upgraded, there may be no synchronous standby and no automatic \
-                 failover; in strict mode commits wait for that time"
-                    .to_owned(),
-            );
-        }
         if self.pause {
             dangers.push(
                 "the cluster is paused until all members have the new timing: there is no automatic failover during that time".to_owned(),

@@ -4,7 +4,6 @@ use std::fmt::{self, Write as _};
 
 use super::cluster::Plan;
 use super::ensemble::EnsembleChange;
-use crate::inventory::model::ZOOKEEPER_PORT;
 use crate::resource::ChangeKind;
 use crate::resource::sql::Name;
 use crate::roles::cluster_settings::{SettingChange, strict};
@@ -23,15 +22,9 @@ impl fmt::Display for Plan {
                 }
             }
         }
-        if let Some(EnsembleChange { before, after, unlists_clients }) = &self.ensemble {
-            writeln!(f, "ensemble:")?;
-            if before != after {
-                writeln!(f, "  ~ reconfigure the ZooKeeper ensemble")?;
-                writeln!(f, "      -{}\n      +{}", before.join(", "), after.join(", "))?;
-            }
-            if *unlists_clients {
-                writeln!(f, "  ~ move port {ZOOKEEPER_PORT} from the ensemble configuration to each server's own")?;
-            }
+        if let Some(EnsembleChange { before, after }) = &self.ensemble {
+            writeln!(f, "ensemble:\n  ~ reconfigure the ZooKeeper ensemble")?;
+            writeln!(f, "      -{}\n      +{}", before.join(", "), after.join(", "))?;
         }
         if !self.settings.is_empty() {
             writeln!(f, "cluster:")?;
@@ -55,9 +48,6 @@ impl fmt::Display for Plan {
         }
         for warning in &self.database.warnings {
             writeln!(f, "Warning: {warning}.")?;
-        }
-        for recommendation in &self.recommendations {
-            writeln!(f, "Recommended: {recommendation}.")?;
         }
         let hosts = self.all().filter(|host| !host.items.is_empty()).count();
         let mut total = String::new();

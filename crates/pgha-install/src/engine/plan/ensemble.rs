@@ -16,8 +16,6 @@ pub struct EnsembleChange {
     pub before: Vec<String>,
     /// The voters after the change.
     pub after: Vec<String>,
-    /// Whether the plaintext client port moves from the dynamic configuration to each server's own settings.
-    pub unlists_clients: bool,
 }
 
 impl EnsembleChange {
@@ -26,15 +24,12 @@ impl EnsembleChange {
         let after = planned_voters(blueprint, all);
         // A server that has moved knows its new address before the others do.
         let reports = all.values().filter_map(|facts| facts.ensemble.as_ref());
-        let Ensemble { voters: before, lists_clients, .. } =
-            reports.min_by_key(|it| it.voters.moved(&after).0.is_empty())?;
+        let Ensemble { voters: before, .. } = reports.min_by_key(|it| it.voters.moved(&after).0.is_empty())?;
         let name = |address: &HostAddress| {
             let host = blueprint.cluster.hosts.iter().find(|host| host.cluster_address == *address);
             host.map_or_else(|| address.to_string(), |host| host.name.to_string())
         };
         let names = |voters: &Voters| voters.0.values().map(name).collect();
-        let unlists_clients = *lists_clients;
-        let differs = unlists_clients || *before != after;
-        differs.then(|| Self { before: names(before), after: names(&after), unlists_clients })
+        (*before != after).then(|| Self { before: names(before), after: names(&after) })
     }
 }

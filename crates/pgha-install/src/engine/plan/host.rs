@@ -13,7 +13,7 @@ use crate::resource::{Change, ChangeKind, Danger, Preceding};
 use crate::roles::cluster_settings::defaults;
 use crate::roles::descriptor::StopOrder;
 use crate::roles::template::RenderError;
-use crate::roles::{Blueprint, Phase, legacy, registry};
+use crate::roles::{Blueprint, Phase, registry};
 
 /// The changes on one host.
 #[derive(Debug, Clone, Serialize, schemars::JsonSchema)]
@@ -50,8 +50,7 @@ impl HostPlan {
         let steps = blueprint.steps(host, all)?;
         let resources = steps.iter().map(|step| (step.resource.id(), step.resource.digest())).collect();
         let installed = Manifest::of(facts);
-        let access = legacy::kept(&blueprint.cluster, all);
-        let wanted = Manifest::new(&blueprint.cluster, &blueprint.secrets, resources, access, defaults::revision(all))
+        let wanted = Manifest::new(&blueprint.cluster, &blueprint.secrets, resources, defaults::revision(all))
             .remembering(&Manifest::all_of(facts));
         let mut before = Preceding::default();
         let mut items = Vec::new();
@@ -152,8 +151,6 @@ fn write_manifest(path: &str, manifest: &Manifest) -> Change {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use pgha_core::postgres::version::PgVersion;
 
     use super::*;
@@ -164,7 +161,6 @@ mod tests {
             installation: "x".to_owned(),
             cluster: "main".to_owned(),
             resources: ids.iter().map(|id| ((*id).to_owned(), "sum".to_owned())).collect(),
-            legacy_access: BTreeSet::new(),
             defaults: 0,
             postgres: PgVersion::DEFAULT,
             secrets_generation: 0,

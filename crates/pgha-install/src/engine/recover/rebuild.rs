@@ -10,6 +10,7 @@ use super::assessment::{are_standby_site, latest_config};
 use super::promotion;
 use super::survey::{self, STEP, UNDERWAY};
 use crate::engine::apply::sequence::{complete, in_parallel};
+use crate::engine::apply::stop_and_replace;
 use crate::engine::outcome::Outcome;
 use crate::engine::plan::{DatabasePlan, Plan};
 use crate::engine::stages::{self, Hosts};
@@ -63,7 +64,12 @@ pub(crate) async fn rebuild(hosts: &Hosts<'_>, candidate: Option<&str>) -> Resul
     let fail = |failure: Failure| hosts.fail(failure);
 
     let work = run.work(&plan.hosts.iter().collect::<Vec<_>>());
-    in_parallel(&run, &work, &[Phase::Prepare, Phase::Ensemble, Phase::Services]).await?;
+    if plan.stops_cluster {
+        Box::pin(stop_and_replace(&run, &work)).await?;
+    } else {
+        in_parallel(&run, &work, &[Phase::Prepare]).await?;
+    }
+    in_parallel(&run, &work, &[Phase::Ensemble, Phase::Services]).await?;
     if let Some((member, _)) = members.iter().zip(&survivors).max_by_key(|(_, it)| it.known.epoch) {
         let command = format!("{AGENT_BINARY} record-slots");
         member.run_checked("record the logical slots", &command).await.map_err(fail)?;

@@ -10,29 +10,26 @@ use crate::engine::outcome::Outcome;
 use crate::host::facts::{self, Facts, FactsError};
 use crate::host::manifest::Manifest;
 use crate::output::event::Event;
-use crate::roles::legacy;
+use crate::roles::migration;
 use crate::ssh::SshError;
 
 /// The first facts of a run that changes the hosts. The first installation needs all hosts; later runs do without an
 /// unreachable one.
 pub(crate) async fn inspect(hosts: &Hosts<'_>) -> Result<BTreeMap<String, Facts>, Outcome> {
     let facts = gather_reachable(hosts).await?;
-    let is_installed = facts.values().any(|facts| Manifest::of(facts).is_some());
+    let is_installed = facts.values().any(|facts| Manifest::of(facts).is_some() || migration::is_old(facts));
     if !hosts.all_reachable() && !is_installed {
         return Err(Outcome::Failed);
     }
     Ok(facts)
 }
 
-/// The first facts of any run. Also reports legacy access and the unreachable hosts, and refuses a changed version.
+/// The first facts of any run. Also reports the unreachable hosts, and refuses a changed version.
 pub(crate) async fn gather_reachable(hosts: &Hosts<'_>) -> Result<BTreeMap<String, Facts>, Outcome> {
     let mut facts = gather(hosts).await?;
     // This may be the election of a planned move of ZooKeeper's leader, for whose end the next facts wait.
     if lacks_quorum(hosts, &facts) {
         facts = gather(hosts).await?;
-    }
-    for access in legacy::kept(&hosts.blueprint.cluster, &facts) {
-        hosts.remark(access.notice());
     }
     hosts.report_unreachable();
     require_installed_version(hosts, &facts)?;

@@ -13,7 +13,7 @@ use crate::engine::unlogged;
 use crate::host::facts::Facts;
 use crate::output::event::{Event, Failure};
 
-/// The most passes that a change needs: moving a running cluster from plaintext connections to mutual TLS.
+/// The most passes that a run makes.
 pub(crate) const MAX_PASSES: usize = 5;
 
 /// The differences between the hosts and the blueprint. Ends the run if it would replace a dropped database or schema with an empty one.

@@ -4,7 +4,6 @@ use crate::engine::apply::Run;
 use crate::engine::gates::{check_read_port, check_routing, check_statistics};
 use crate::host::remote::Remote;
 use crate::output::event::Failure;
-use crate::roles::haproxy::has_stats_tls;
 use crate::roles::postgres::hba;
 
 pub(super) async fn verify_balancer(
@@ -15,8 +14,8 @@ pub(super) async fn verify_balancer(
 ) -> Result<(), Failure> {
     let (cluster, secrets) = (&run.blueprint.cluster, &run.blueprint.secrets);
     let ports = &cluster.haproxy;
-    let statistics = check_statistics(balancer, cluster, secrets, has_stats_tls(cluster, run.facts));
-    if let Some(rule) = cluster.databases.first().and_then(|it| hba::obstacle(cluster, run.facts, it)) {
+    let statistics = check_statistics(balancer, cluster, secrets, ports.stats_tls);
+    if let Some(rule) = cluster.databases.first().and_then(|it| hba::obstacle(cluster, it)) {
         run.remark(format!("{}: no test login through HAProxy, which `{rule}` may refuse", balancer.name()));
         return statistics.await;
     }

@@ -12,7 +12,6 @@ mod haproxy;
 mod hooks;
 mod host_parameters;
 mod hosts;
-mod legacy;
 mod logins;
 mod parameters;
 mod pooler;
@@ -122,7 +121,6 @@ pub(super) fn validate(inventory: &Inventory, text: &str, ssh_config: Lookup<'_>
             tls,
             rest,
             superuser,
-            undecided: legacy::undecided(inventory, tls),
             packages,
             repository,
             operators,

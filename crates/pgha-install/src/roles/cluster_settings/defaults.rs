@@ -12,6 +12,7 @@ use super::changes::SettingChange;
 use crate::host::facts::Facts;
 use crate::host::manifest::Manifest;
 use crate::inventory::model::Cluster;
+use crate::roles::migration;
 
 type Parameters = BTreeMap<String, String>;
 
@@ -44,14 +45,18 @@ pub(crate) fn changes(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Vec<S
     outdated(&cluster.parameters, &config.settings().parameters, recorded(all)).into_iter().map(change).collect()
 }
 
-/// The revision of the defaults that the cluster has after this run. It stays if the settings could not be read.
+/// The revision of the defaults that the cluster has after this pass. It stays if the settings could not be read, and in the pass
+/// that stops an old cluster, which writes the manifests before it changes the settings.
 pub(crate) fn revision(all: &BTreeMap<String, Facts>) -> u32 {
     let is_readable = all.values().any(|facts| facts.settings.is_some());
-    let is_new = all.values().all(|facts| Manifest::of(facts).is_none() && !facts.is_in_use());
-    if is_readable || is_new { REVISION } else { recorded(all) }
+    // An interrupted migration from format 1 has no manifest either.
+    let has_begun_as_new = |facts: &Facts| Manifest::begun(facts).is_none_or(|begun| begun.defaults > 0);
+    let is_new = all.values().all(|it| Manifest::of(it).is_none() && !it.is_in_use() && has_begun_as_new(it));
+    if (is_readable || is_new) && !all.values().any(migration::is_old) { REVISION } else { recorded(all) }
 }
 
-fn recorded(all: &BTreeMap<String, Facts>) -> u32 {
+/// The revision that it has now.
+pub(crate) fn recorded(all: &BTreeMap<String, Facts>) -> u32 {
     all.values().filter_map(Manifest::of).map(|manifest| manifest.defaults).max().unwrap_or(0)
 }
 
@@ -84,7 +89,9 @@ mod tests {
     }
 
     fn host(manifest_keys: &str, settings: Option<&[u8]>) -> BTreeMap<String, Facts> {
-        let text = Some(format!(r#"{{"installation":"x","cluster":"main","resources":{{}}{manifest_keys}}}"#));
+        let text = Some(format!(
+            r#"{{"installation":"x","cluster":"main","resources":{{}},"secrets_generation":0{manifest_keys}}}"#
+        ));
         let mut facts = Facts { settings: settings.map(|it| ClusterConfig::parse(it).unwrap()), ..Facts::default() };
         facts.files.insert(crate::host::manifest::PATH.to_owned(), FileFact { text, ..FileFact::default() });
         BTreeMap::from([("a".to_owned(), facts)])

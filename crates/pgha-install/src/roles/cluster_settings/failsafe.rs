@@ -1,6 +1,7 @@
 //! Failsafe mode in an existing cluster whose inventory does not mention it.
 //!
-//! Earlier releases stored `failsafe_mode: false` in every new cluster, which looks the same as an operator's choice.
+//! Versions before 1.0 stored `failsafe_mode: false` in every new cluster, which looks the same as an operator's choice. So it is
+//! migrated once, like a former default of PostgreSQL.
 
 use pgha_core::wire::ClusterConfig;
 use serde_json::Value;
@@ -9,21 +10,17 @@ use super::changes::SettingChange;
 use crate::inventory::model::Cluster;
 
 const KEY: &str = "failsafe_mode";
+/// The revision of the defaults that has migrated a stored value.
+const SINCE: u32 = 3;
 
-/// Enables failsafe mode if no value is stored.
-pub(crate) fn change(cluster: &Cluster, config: &ClusterConfig) -> Option<SettingChange> {
-    (cluster.failsafe.is_none() && !config.raw().contains_key(KEY)).then(|| SettingChange {
+/// Enables failsafe mode if no value is stored, or if the cluster's `revision` of the defaults is an earlier one.
+pub(crate) fn change(cluster: &Cluster, config: &ClusterConfig, revision: u32) -> Option<SettingChange> {
+    let stored = config.raw().get(KEY);
+    let is_former = stored.is_none() || (revision < SINCE && !config.settings().failsafe_mode);
+    (cluster.failsafe.is_none() && is_former).then(|| SettingChange {
         name: KEY.to_owned(),
-        before: Value::Null,
+        before: stored.cloned().unwrap_or_default(),
         after: Value::Bool(true),
         former_default: true,
     })
-}
-
-/// Recommends failsafe mode if a stored value disables it.
-pub(crate) fn recommendation(cluster: &Cluster, config: &ClusterConfig) -> Option<&'static str> {
-    (cluster.failsafe.is_none() && config.raw().contains_key(KEY) && !config.settings().failsafe_mode).then_some(
-        "set `failsafe = true` in [cluster], so that writes continue while ZooKeeper is unreachable; \
-         `failsafe = false` keeps it off and hides this advice",
-    )
 }

@@ -16,7 +16,7 @@ pub struct Port {
     pub allowed_networks: Vec<AllowedNetwork>,
     /// Hosts with these roles cannot work without it; `check` tests the connection from them.
     pub required_by: Vec<Role>,
-    /// Only upgraded clusters listen on it, so it need not be free.
+    /// It need not be free. The firewall blocks it, because a cluster from 0.1 listens on it until its upgrade is complete.
     pub is_legacy: bool,
     /// The hosts of the other site that have a role of `required_by` may connect, too.
     pub spans_sites: bool,

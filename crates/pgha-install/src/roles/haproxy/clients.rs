@@ -33,7 +33,7 @@ fn wanted(context: &HostContext<'_>) -> Map {
     let addresses = Addresses { cluster, all: context.all };
     let mut clients = networks(addresses, context.host);
     clients.extend(hba::admitted(cluster));
-    let blocked = hba::blocked(cluster, context.all);
+    let blocked = hba::blocked(cluster);
     clients.retain(|network| !blocked.iter().any(|blocked| blocked.contains(*network)));
     let superuser = addresses.networks(&cluster.superuser);
     // Otherwise these networks would gain nothing but the use of other roles.

@@ -1,7 +1,5 @@
 //! Renders `haproxy.cfg`.
 
-use std::collections::BTreeMap;
-
 use ipnet::IpNet;
 use pgha_core::lease::timing::Profile;
 use pgha_core::wire::rest::source_server_name;
@@ -10,14 +8,11 @@ use serde::Serialize;
 use super::names::{CA_FILE, CERTIFICATE_FILE, CLIENTS_MAP, SCRIPT};
 use super::pooled::Pooled;
 use super::reach::Reach;
-use crate::host::facts::Facts;
 use crate::inventory::model::{Cluster, REST_PORT};
-use crate::inventory::{LegacyAccess, ReadBalance, Role};
+use crate::inventory::{ReadBalance, Role};
 use crate::roles::blueprint::HostContext;
 use crate::roles::client_timeouts::ClientTimeouts;
-use crate::roles::legacy;
 use crate::roles::template::{RenderError, Template};
-use crate::roles::tls_migration::TlsStage;
 
 static HAPROXY_CFG: Template = Template::new("haproxy.cfg", include_str!("../../../templates/haproxy.cfg.tera"));
 
@@ -68,7 +63,6 @@ struct Values<'a> {
     certificate: &'a str,
     authority: &'a str,
     /// Whether agents are checked over TLS.
-    encrypted: bool,
     stats_tls: bool,
     virtual_ip: Option<VirtualIpReport>,
     relay_port: u16,
@@ -132,8 +126,7 @@ pub(super) fn read_secrets(text: &str) -> Vec<(&'static str, String)> {
     passwords.map(|password| ("haproxy_stats_password", password)).collect()
 }
 
-/// `encrypted`: agents are checked over TLS.
-pub(super) fn render(context: &HostContext<'_>, encrypted: bool) -> Result<String, RenderError> {
+pub(super) fn render(context: &HostContext<'_>) -> Result<String, RenderError> {
     // `inter` and `fall` set how soon a dead primary is detected. A new primary announces itself (`send-state`): `downinter` is
     // the pause between two checks that each wait for that, and how soon a returning agent is checked.
     //
@@ -189,8 +182,7 @@ pub(super) fn render(context: &HostContext<'_>, encrypted: bool) -> Result<Strin
         primary_fall: 5,
         certificate: CERTIFICATE_FILE,
         authority: CA_FILE,
-        encrypted,
-        stats_tls: has_stats_tls(context.cluster, context.all),
+        stats_tls: ports.stats_tls,
         virtual_ip: context.cluster.virtual_ip.is_some().then(|| VirtualIpReport {
             balancer: context.host.name.to_string(),
             balancers: context.cluster.with(Role::Haproxy).map(|host| host.name.as_str()).collect::<Vec<_>>().join(","),
@@ -222,10 +214,4 @@ fn servers(cluster: &Cluster) -> Vec<Server> {
 fn sources(cluster: &Cluster) -> Vec<Source> {
     let hosts = cluster.adoption_to_new_hosts().into_iter().flat_map(|adoption| &adoption.hosts);
     hosts.map(|host| Source { name: source_server_name(&host.endpoint), address: host.endpoint.to_string() }).collect()
-}
-
-/// Whether the statistics page is served over HTTPS after this pass. A balancer gets its certificate with the last stage.
-pub(crate) fn has_stats_tls(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> bool {
-    let stays_plaintext = legacy::kept(cluster, all).contains(&LegacyAccess::StatsPlaintext);
-    cluster.haproxy.stats_tls && !stays_plaintext && TlsStage::next(cluster, all) == TlsStage::Required
 }

@@ -1,8 +1,6 @@
 //! What the role `haproxy` declares to the rest of the installer.
 
-use std::collections::BTreeMap;
-
-use super::config::{has_stats_tls, read_secrets};
+use super::config::read_secrets;
 use super::names::{CERTIFICATE, CERTIFICATE_FILE, CONFIG, PACKAGE, UNIT};
 use super::resources;
 use crate::credentials::pki::Subject;
@@ -129,10 +127,10 @@ impl Removal for Haproxy {
 }
 
 impl Reporting for Haproxy {
-    fn next_steps(&self, blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Vec<(&'static str, String)> {
+    fn next_steps(&self, blueprint: &Blueprint) -> Vec<(&'static str, String)> {
         let cluster = &blueprint.cluster;
         let Some(balancer) = cluster.with(Role::Haproxy).next() else { return Vec::new() };
-        let scheme = if has_stats_tls(cluster, all) { "https" } else { "http" };
+        let scheme = if cluster.haproxy.stats_tls { "https" } else { "http" };
         let (address, secrets) = (balancer.endpoint(cluster.haproxy.stats_port), blueprint.secrets.path().display());
         vec![("Statistics", format!("{scheme}://{address}/ (user admin, haproxy_stats_password in {secrets})"))]
     }

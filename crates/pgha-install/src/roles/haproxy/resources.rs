@@ -4,12 +4,11 @@ use super::names::{CA_FILE, CERTIFICATE, CERTIFICATE_FILE, CLIENTS_MAP, CONFIG, 
 use super::{clients, config};
 use crate::credentials::pki::Pair;
 use crate::inventory::Role;
-use crate::resource::{File, Unit};
+use crate::resource::{File, MARK, Unit};
 use crate::roles::base::logging::NO_RATE_LIMIT;
 use crate::roles::blueprint::HostContext;
 use crate::roles::steps::{Phase, StepBuilder};
 use crate::roles::template::RenderError;
-use crate::roles::tls_migration::TlsStage;
 
 const DROP_IN: &str = "/etc/systemd/system/haproxy.service.d/pgha.conf";
 const PRIORITY: &str = "/etc/systemd/system/haproxy.service.d/pgha-priority.conf";
@@ -18,8 +17,7 @@ const RESOLVER: &str = "pgha-resolve.service";
 const RESOLVER_SCRIPT: &str = "/usr/local/lib/pgha/resolve";
 
 pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), RenderError> {
-    let encrypted = context.tls_stage() == TlsStage::Required;
-    let config = config::render(context, encrypted)?;
+    let config = config::render(context)?;
     steps.directory("/etc/systemd/system/haproxy.service.d", 0o755, "root", "root");
     steps.file(File::public(DROP_IN, include_str!("../../../../../units/systemd/system/haproxy.service.d/pgha.conf")));
     steps.file(File::public(
@@ -27,12 +25,10 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         include_str!("../../../../../units/systemd/system/haproxy.service.d/pgha-priority.conf"),
     ));
     steps.file(File::public(LOGGING, NO_RATE_LIMIT));
-    if encrypted {
-        let pki = &context.blueprint.pki;
-        let certificate = pki.of(CERTIFICATE, context.host).map(Pair::joined).unwrap_or_default();
-        steps.file(File::public(CERTIFICATE_FILE, certificate).without_diff().owned(0o640, "root", "haproxy"));
-        steps.file(File::public(CA_FILE, pki.both_sites()).without_diff());
-    }
+    let pki = &context.blueprint.pki;
+    let certificate = pki.of(CERTIFICATE, context.host).map(Pair::joined).unwrap_or_default();
+    steps.file(File::public(CERTIFICATE_FILE, certificate).without_diff().owned(0o640, "root", "haproxy"));
+    steps.file(File::public(CA_FILE, pki.both_sites()).without_diff());
     steps.file(clients::file(context, context.facts.files.contains_key(DROP_IN)));
     let sites = context.cluster.other_site().map_or("", |_| include_str!("../../../../../units/haproxy/sites.lua"));
     let adoption = context
@@ -49,7 +45,8 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
             .without_diff()
             .owned(0o640, "root", "haproxy")
             .replaces_conffile_of(PACKAGE)
-            .checked_by("haproxy -c -q -f \"$new\""),
+            .checked_by("haproxy -c -q -f \"$new\"")
+            .disturbs(ends_plaintext_statistics(context)),
     );
     let unit = Unit::new(UNIT)
         .restart_on([DROP_IN])
@@ -60,6 +57,16 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         resolver(steps);
     }
     Ok(())
+}
+
+/// Tells the operator if the statistics page is served over HTTP now, and will not be.
+fn ends_plaintext_statistics(context: &HostContext<'_>) -> Option<String> {
+    let (ports, installed) = (&context.cluster.haproxy, context.facts.files.get(CONFIG)?.text.as_deref()?);
+    let is_plaintext =
+        |line: &str| line.trim().starts_with("bind ") && line.ends_with(&format!(":{}", ports.stats_port));
+    (ports.stats_tls && installed.contains(MARK) && installed.lines().any(is_plaintext)).then(|| {
+        "HAProxy's statistics page and metrics will need HTTPS (haproxy.stats_tls = false keeps HTTP)".to_owned()
+    })
 }
 
 /// Follows the members' host names while HAProxy runs.

@@ -75,8 +75,7 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         clone::add(context, steps)?;
         restore_units::add(&backups.restore_test, steps)?;
     }
-    // For `reclaim`, the expiry check and operators' scripts. The configuration files of earlier releases name these two, so
-    // those are replaced first.
+    // For `reclaim`, the expiry check and operators' scripts.
     steps.file(File::public(CERTIFICATE_FILE, pair.certificate).without_diff());
     steps.file(File::public(KEY_FILE, pair.key).without_diff().owned(0o600, "postgres", "postgres"));
     if !own.is_empty() {

@@ -16,7 +16,7 @@ use crate::inventory::{Pooler, Tls};
 use crate::resource::MARK;
 use crate::roles::blueprint::HostContext;
 use crate::roles::client_timeouts::ClientTimeouts;
-use crate::roles::postgres::tls::{all_have_certificates, postgres_tls};
+use crate::roles::postgres::tls::all_have_certificates;
 use crate::roles::template::{RenderError, Template};
 
 static PGBOUNCER_INI: Template = Template::new("pgbouncer.ini", include_str!("../../../templates/pgbouncer.ini.tera"));
@@ -59,7 +59,7 @@ struct Values<'a> {
 
 pub(super) fn render(context: &HostContext<'_>, pooler: &Pooler, instance: Instance) -> Result<String, RenderError> {
     let (cluster, all) = (context.cluster, context.all);
-    let (tls, modern) = (postgres_tls(cluster, all), is_modern(context.facts));
+    let (tls, modern) = (cluster.tls, is_modern(context.facts));
     let (relay_port, lifetime) = match instance {
         Instance::Write => (POOLER_RELAY_PORTS.0, config::Pooler::WRITE_LIFETIME),
         Instance::Read => (POOLER_RELAY_PORTS.1, config::Pooler::READ_LIFETIME),

@@ -133,9 +133,9 @@ impl Restarts for Pgbouncer {
 }
 
 impl Reporting for Pgbouncer {
-    fn next_steps(&self, blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Vec<(&'static str, String)> {
+    fn next_steps(&self, blueprint: &Blueprint) -> Vec<(&'static str, String)> {
         let cluster = &blueprint.cluster;
-        let Some((pooler, strings)) = cluster.pooler.as_ref().zip(ConnectionStrings::of(blueprint, all)) else {
+        let Some((pooler, strings)) = cluster.pooler.as_ref().zip(ConnectionStrings::of(blueprint)) else {
             return Vec::new();
         };
         let options: &[&str] = if all_modern(cluster, all) { &[] } else { &["prepareThreshold=0"] };

@@ -3,7 +3,7 @@
 //! PgBouncer understands only a part of `pg_hba.conf` and skips the lines that it cannot parse. Each rule is therefore
 //! translated, and never into one that admits more.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use pgha_core::config::Pooler;
 use pgha_core::postgres::hba::Token;
@@ -17,7 +17,6 @@ use crate::resource::MARK;
 use crate::roles::addresses::Addresses;
 use crate::roles::clients::{locked_out, networks};
 use crate::roles::postgres::hba::{Lines, Rule, may_cover_balancer};
-use crate::roles::postgres::tls::postgres_tls;
 
 const CONSOLE_USER: &str = Pooler::CONSOLE_USER;
 const SCRAM: &str = "scram-sha-256";
@@ -44,7 +43,7 @@ pub(super) struct Limits {
 /// The file of the balancer `host`. `login_role` is the pooler's own role in PostgreSQL.
 pub(super) fn text(addresses: Addresses<'_>, host: &Host, login_role: &str) -> String {
     let cluster = addresses.cluster;
-    let rules = Lines::of(cluster, addresses.all);
+    let rules = Lines::of(cluster);
     let members: BTreeSet<Network> =
         cluster.at_both_sites(Role::Postgres).flat_map(|host| addresses.of(host)).collect();
     let translated = |lines: &[String]| -> Vec<String> {
@@ -88,9 +87,9 @@ pub(super) fn lockout(facts: &Facts, ports: &[u16], text: &str) -> Option<String
 
 /// One sentence for each rule that the pooler cannot apply as it is.
 pub(super) fn limits(addresses: Addresses<'_>) -> Limits {
-    let rules = Lines::of(addresses.cluster, addresses.all);
+    let rules = Lines::of(addresses.cluster);
     let (mut limits, mut admits_by_address) = (Limits::default(), false);
-    let is_all_tls = postgres_tls(addresses.cluster, addresses.all) == Tls::Require;
+    let is_all_tls = addresses.cluster.tls == Tls::Require;
     for rule in parsed(&rules.operator).chain(parsed(&rules.last)) {
         let (line, admits) = (&rule.line, method(&rule) != REJECT);
         let is_for_every_type = rule.kind == "host" || (is_all_tls && rule.kind == "hostssl");
@@ -134,7 +133,7 @@ pub(super) fn limits(addresses: Addresses<'_>) -> Limits {
 }
 
 /// The first of the operator's rules that may keep the owner of `database` from logging in to the pooler from a member.
-pub(crate) fn obstacle(cluster: &Cluster, all: &BTreeMap<String, Facts>, database: &Database) -> Option<String> {
+pub(crate) fn obstacle(cluster: &Cluster, database: &Database) -> Option<String> {
     let addresses = Addresses { cluster, all };
     let obstructs = |rule: &Rule| {
         let networks = addresses.matched_by(&rule.address);
@@ -142,7 +141,7 @@ pub(crate) fn obstacle(cluster: &Cluster, all: &BTreeMap<String, Facts>, databas
             && rule.may_match_login(&database.name, &database.owner, true)
             && cluster.with(Role::Postgres).any(|member| addresses.covers(&networks, member))
     };
-    parsed(&Lines::of(cluster, all).operator).find(obstructs).map(|rule| rule.line)
+    parsed(&Lines::of(cluster).operator).find(obstructs).map(|rule| rule.line)
 }
 
 fn parsed(lines: &[String]) -> impl Iterator<Item = Rule> {

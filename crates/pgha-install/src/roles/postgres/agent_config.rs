@@ -18,11 +18,11 @@ use super::authentication::client_ca;
 use super::in_place;
 use super::installed::{installed_config, installed_configs};
 use super::names::{AGENT_CERTIFICATE, CA_FILE, EXTERNAL_CA_FILE, ZOOKEEPER_CLIENT_CERTIFICATE};
-use super::tls::{TlsFiles, accepts_plaintext, agent_files, postgres_files};
+use super::tls::{TlsFiles, postgres_files};
 use super::{hba, libraries, memory};
-use crate::inventory::model::{Archive, Cluster, REST_PORT, ZOOKEEPER_PORT, ZOOKEEPER_TLS_PORT};
+use crate::inventory::model::{Archive, Cluster, REST_PORT, ZOOKEEPER_TLS_PORT};
 use crate::inventory::schedule::longest_interval;
-use crate::inventory::{LegacyAccess, Role, Synchronous};
+use crate::inventory::{Role, Synchronous};
 use crate::roles::blueprint::HostContext;
 use crate::roles::cluster_settings::{defaults, strict};
 use crate::roles::template::{RenderError, Template};
@@ -35,14 +35,14 @@ struct Values<'a> {
     name: &'a str,
     zookeeper: Vec<String>,
     profile: Profile,
-    /// Omitted if it is zero, because earlier agents reject the key.
+    /// Omitted if it is zero.
     failover_delay: Option<Millis>,
     rest_listen: String,
     rest_advertise: String,
     clear: Clear,
     verify_client: VerifyClient,
     allowlist: Vec<IpNet>,
-    /// Omitted for the default, because earlier agents reject the key.
+    /// Omitted for the default.
     version: Option<PgVersion>,
     bin_dir: String,
     data_dir: String,
@@ -57,14 +57,14 @@ struct Values<'a> {
     keep_superuser_password: bool,
     keep_data: bool,
     hba: Vec<String>,
-    /// Omitted if it is empty, like the next two, because earlier agents reject the key.
+    /// Omitted if it is empty, like the next two.
     ident: &'a [String],
     ssl_ca_file: Option<&'a str>,
     ssl_crl_file: Option<&'a str>,
     /// For the agent's REST API.
-    own_tls: Option<TlsFiles>,
+    own_tls: TlsFiles,
     /// For the agent's connections to ZooKeeper.
-    ensemble_tls: Option<TlsFiles>,
+    ensemble_tls: TlsFiles,
     /// For PostgreSQL.
     tls: Option<TlsFiles>,
     defaults: Vec<Setting>,
@@ -72,10 +72,10 @@ struct Values<'a> {
     stanza: Option<&'a str>,
     archive_path: Option<String>,
     restore: Option<Restore>,
-    /// Omitted without a pooler, because earlier agents reject the section.
+    /// Omitted without a pooler.
     pooler: Option<Pooler>,
     site: Option<Site<'a>>,
-    /// Omitted for the default, because earlier agents reject the key.
+    /// Omitted for the default.
     origin: Option<DataOrigin>,
     system_identifier: Option<String>,
     slots: Vec<Setting>,
@@ -135,25 +135,18 @@ fn values<'a>(context: &'a HostContext<'_>) -> Values<'a> {
         Archive::Directory { path } => (None, Some(path.display().to_string())),
     };
     let [own_tls, ensemble_tls] =
-        [AGENT_CERTIFICATE, ZOOKEEPER_CLIENT_CERTIFICATE].map(|kind| agent_files(context, kind));
-    let ensemble = if ensemble_tls.is_some() { ZOOKEEPER_TLS_PORT } else { ZOOKEEPER_PORT };
+        [AGENT_CERTIFICATE, ZOOKEEPER_CLIENT_CERTIFICATE].map(|kind| TlsFiles::of(kind, true));
     Values {
         own_tls,
         ensemble_tls,
         cluster: cluster.name.as_str(),
         name: host.name.as_str(),
-        zookeeper: cluster.with(Role::Zookeeper).map(|host| host.endpoint(ensemble)).collect(),
+        zookeeper: cluster.with(Role::Zookeeper).map(|host| host.endpoint(ZOOKEEPER_TLS_PORT)).collect(),
         profile: cluster.profile,
         failover_delay: Some(cluster.failover_delay).filter(|delay| delay.0 > 0),
         rest_listen: format!("{}:{REST_PORT}", if context.listens_on_ipv6() { "[::]" } else { "0.0.0.0" }),
         rest_advertise: host.endpoint(REST_PORT),
-        clear: if context.keeps(LegacyAccess::RestPlaintext)
-            || accepts_plaintext(cluster, context.all, context.tls_stage())
-        {
-            Clear::Everything
-        } else {
-            cluster.rest.clear
-        },
+        clear: cluster.rest.clear,
         verify_client: cluster.rest.verify_client,
         allowlist: allowlist(cluster),
         version: Some(cluster.version).filter(|version| *version != PgVersion::DEFAULT),
@@ -292,7 +285,7 @@ fn bootstrap(context: &HostContext<'_>) -> Bootstrap {
             synchronous: serde_json::to_string(&installed.synchronous_mode).unwrap_or_else(|_| "true".to_owned()),
             synchronous_strict: installed.synchronous_mode_strict,
             strict_by_default: installed.strict_by_default,
-            failsafe: installed.failsafe_mode,
+            failsafe: installed.failsafe_mode || cluster.failsafe.is_none(),
             parameters: settings(defaults::migrated(&cluster.parameters, installed.parameters)),
         };
     }

@@ -21,6 +21,7 @@ use crate::roles::descriptor::{
     Credential, Descriptor, Findings, Importance, Interruption, ManagedRestart, Port, Preflight, Removal, Reporting,
     Restarts, Security, Service, State, StatusColumn, StopOrder,
 };
+use crate::roles::migration;
 use crate::roles::pgbackrest::names::OWNER_DIRECTORY;
 use crate::roles::steps::{Phase, StepBuilder};
 use crate::roles::template::RenderError;
@@ -216,7 +217,10 @@ impl Restarts for Postgres {
     }
 
     fn notices(&self, blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Vec<String> {
-        [notices::restarts(blueprint, all), super::leaks::notices(&blueprint.cluster, all)].concat()
+        let cluster = &blueprint.cluster;
+        let outage = if migration::is_needed(cluster, all) { notices::stop } else { notices::restarts };
+        let access = notices::plaintext(cluster, all).into_iter().chain(super::leaks::notices(cluster, all));
+        outage(blueprint, all).into_iter().chain(access).collect()
     }
 }
 
@@ -253,7 +257,7 @@ impl Reporting for Postgres {
         )]
     }
 
-    fn next_steps(&self, blueprint: &Blueprint, _all: &BTreeMap<String, Facts>) -> Vec<(&'static str, String)> {
+    fn next_steps(&self, blueprint: &Blueprint) -> Vec<(&'static str, String)> {
         let Some(member) = blueprint.cluster.with(Role::Postgres).next() else { return Vec::new() };
         let login = format!("ssh {}@{}", member.ssh.user, member.address);
         vec![

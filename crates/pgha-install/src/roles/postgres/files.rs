@@ -6,10 +6,10 @@ use serde::Serialize;
 use super::authentication::{client_ca, ldap};
 use super::installed::member_has_moved;
 use super::names::{
-    AGENT_BINARY, AGENT_CERTIFICATE, CA_FILE, CONFIG, EXTERNAL_CA_FILE, GUARD_BINARY, PGHACTL, POSTGRES_CERTIFICATE,
-    SECRETS, TLS, ZOOKEEPER_CA_FILE, ZOOKEEPER_CLIENT_CERTIFICATE,
+    AGENT_BINARY, AGENT_CERTIFICATE, AGENT_PEM, CA_FILE, CONFIG, EXTERNAL_CA_FILE, GUARD_BINARY, PGHACTL,
+    POSTGRES_CERTIFICATE, SECRETS, TLS, ZOOKEEPER_CA_FILE, ZOOKEEPER_CLIENT_CERTIFICATE,
 };
-use super::tls::{TlsFiles, agent_files, postgres_files};
+use super::tls::{TlsFiles, postgres_files};
 use super::{agent_config, hba};
 use crate::credentials::pki::{Authority, Pair};
 use crate::credentials::secrets::POOLER_CONSOLE;
@@ -87,13 +87,11 @@ fn configuration(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(
     Secrets::parse(&secrets).map_err(|error| wrong("secrets.toml", error))?;
     Config::parse(&config).map_err(|error| wrong("agent.toml", error))?;
     let agents: Vec<String> = context.cluster.with(Role::Postgres).map(|host| host.endpoint(REST_PORT)).collect();
-    let own = agent_files(context, AGENT_CERTIFICATE);
     let pghactl = PGHACTL_TOML.render(&serde_json::json!({
         "cluster": context.cluster.name.as_str(),
         "agents": agents,
-        "authority": own.as_ref().map(|own| own.authority),
-        "certificate": own.as_ref().map(|own| &own.file),
-        "encrypted": own.is_some_and(|own| own.required),
+        "authority": CA_FILE,
+        "certificate": AGENT_PEM,
     }))?;
     let pki = &context.blueprint.pki;
     steps.directory(TLS, 0o755, "root", "root");

@@ -7,7 +7,6 @@ use pgha_core::config::Config;
 use super::names::{AGENT_UNIT, CONFIG};
 use crate::host::facts::Facts;
 use crate::host::manifest::Manifest;
-use crate::host::script;
 use crate::inventory::Role;
 use crate::inventory::model::{Cluster, Host, REST_PORT};
 
@@ -42,13 +41,6 @@ fn leader_rejects(cluster: &Cluster, host: &Host, all: &BTreeMap<String, Facts>)
         };
         lists(leader) && !lists(host)
     })
-}
-
-/// Whether the agent was started with the current configuration.
-pub(crate) fn runs_with_installed_config(facts: &Facts) -> bool {
-    let started = facts.files.get(&script::started(AGENT_UNIT)).and_then(|file| file.text.as_deref());
-    let with = started.and_then(|text| script::read_inputs(text).remove(CONFIG));
-    with.is_some_and(|with| facts.files.get(CONFIG).is_some_and(|now| now.sum == with))
 }
 
 /// The current configurations of the reachable members.

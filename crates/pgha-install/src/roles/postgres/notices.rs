@@ -1,20 +1,43 @@
-//! Predicts the restarts of PostgreSQL and the switchover that a run causes.
+//! Predicts what clients notice of a run: restarts of PostgreSQL, a switchover, the stop of a migration, and the end of HTTP.
 
 use std::collections::BTreeMap;
 
+use pgha_core::config::Clear;
 use pgha_core::observation::STANDBY_MINIMUMS;
 use pgha_core::postgres::parameters::value::parse_int;
 
-use super::installed::installed_config;
-use super::restarts::settings_awaiting_restart;
-use super::upgrade_state;
+use super::installed::{installed_config, installed_configs};
+use super::restarts::{settings_awaiting_restart, side_effects};
+use super::{hba, upgrade_state};
 use crate::host::facts::Facts;
 use crate::host::manifest::PAUSED;
 use crate::inventory::model::{Cluster, Host};
-use crate::roles::blueprint::Blueprint;
+use crate::roles::blueprint::{Blueprint, HostContext};
 
 /// PostgreSQL's defaults of [`STANDBY_MINIMUMS`].
 const BUILT_IN: [i32; 5] = [100, 64, 0, 10, 8];
+
+/// The stop of a migration, and the clients that PostgreSQL rejects afterwards.
+pub(super) fn stop(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Vec<String> {
+    let stop = "the cluster is stopped to migrate it from a version before 1.0: all sessions end, no client can connect until it \
+                has started again, and unlogged tables are emptied";
+    let members = blueprint.reachable(all).into_iter().filter(|(host, _)| host.is_member());
+    let effects = members.max_by_key(|(_, facts)| facts.is_primary()).map(|(host, facts)| {
+        let context = HostContext { blueprint, cluster: &blueprint.cluster, host, facts, all };
+        // The plan reports a rendering error.
+        format!("{}{}", hba::changes(&context), side_effects(&context).unwrap_or_default())
+    });
+    let effects = effects.as_deref().and_then(|text| text.strip_prefix("; ")).map(|text| format!("afterwards, {text}"));
+    [stop.to_owned()].into_iter().chain(effects).collect()
+}
+
+/// Tells the operator if the agents answer other hosts without TLS now, and will not.
+pub(super) fn plaintext(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Option<String> {
+    let is_open = installed_configs(cluster, all).any(|it| it.tls.is_none() || it.rest.clear == Clear::Everything);
+    (is_open && cluster.rest.clear != Clear::Everything).then(|| {
+        "after this run, clients of the REST API on other hosts need HTTPS (rest.clear allows HTTP)".to_owned()
+    })
+}
 
 /// One sentence for each member that the run restarts, the primary first.
 pub(super) fn restarts(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Vec<String> {

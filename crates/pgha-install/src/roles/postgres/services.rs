@@ -10,14 +10,13 @@ use super::names::{
     REHEARSAL_UNIT, SECRETS, ZOOKEEPER_CLIENT_CERTIFICATE,
 };
 use super::restarts::{FIXED, fixed_part, lacks_library, side_effects};
-use super::tls::{TlsFiles, agent_files, postgres_files};
+use super::tls::{TlsFiles, postgres_files};
 use super::{agent_config, hba, in_place, upgrade_state};
 use crate::host::scripts::EMPTY_ARCHIVE;
-use crate::inventory::model::{Archive, REST_PORT};
+use crate::inventory::model::Archive;
 use crate::resource::{Command, File, Unit};
 use crate::roles::base::logging;
 use crate::roles::blueprint::HostContext;
-use crate::roles::legacy::is_format_1;
 use crate::roles::site;
 use crate::roles::steps::{Phase, StepBuilder};
 use crate::roles::template::{RenderError, Template};
@@ -89,8 +88,8 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         .restart_on_part(FIXED, fixed)
         .restart_because(edited.or(lacks_library(context).then_some("PostgreSQL must load pgha's library")))
         .reload_on([CONFIG, SECRETS]);
-    let own = [AGENT_CERTIFICATE, ZOOKEEPER_CLIENT_CERTIFICATE].map(|kind| agent_files(context, kind));
-    for TlsFiles { authority, file, .. } in own.into_iter().chain([postgres_files(context)]).flatten() {
+    let own = [AGENT_CERTIFICATE, ZOOKEEPER_CLIENT_CERTIFICATE].map(|kind| TlsFiles::of(kind, true));
+    for TlsFiles { authority, file, .. } in own.into_iter().chain(postgres_files(context)) {
         unit = unit.reload_on([authority.to_owned(), file]);
     }
     let for_logins = client_ca::files(context).into_iter().chain(ldap::files(context.blueprint));
@@ -99,11 +98,6 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         let how = "the cluster fails over if its agent is not back from a restart before the lease expires";
         unit =
             unit.restart_impact(format!("it is the primary: {how}{}{}", hba::changes(context), side_effects(context)?));
-    }
-    if is_format_1(context.facts) && !context.facts.is_primary() && context.facts.runs(POSTGRES_UNIT) {
-        // It cannot stream under the new agent: it lacks `PGSERVICEFILE`, by which it finds its `application_name`. The primary
-        // needs that only as a standby, and is restarted then.
-        unit = restart_standby(unit, "the standby is stopped for the upgrade", steps);
     }
     let has_moved = member_has_moved(context.host, context.facts);
     if (has_moved || member_has_returned(context.cluster, context.host, context.all)) && context.facts.runs(AGENT_UNIT)
@@ -134,15 +128,4 @@ fn apply_log_settings() -> Command {
             facts.runs(POSTGRES_UNIT) && before.changed.contains(&format!("file {}", logging::DROP_IN))
         });
     reload.unit(POSTGRES_UNIT)
-}
-
-fn restart_standby(agent: Unit, why: &'static str, steps: &mut StepBuilder) -> Unit {
-    let script = format!(
-        "set -eu; if curl -sf -m 5 -o /dev/null http://127.0.0.1:{REST_PORT}/primary; then \
-         echo 'it has become the primary since the plan was made; run pgha-install again' >&2; exit 1; fi; \
-         systemctl stop {AGENT_UNIT}; systemctl stop {POSTGRES_UNIT}"
-    );
-    let stop = Command::new("stop-standby", "stop the standby; the new agent starts it", script, |_, _| true);
-    steps.add(Phase::Agents, stop.timeout(Duration::from_secs(300)));
-    agent.restart_because(Some(why)).restart_impact("its standby is restarted, which closes its read-only sessions")
 }

@@ -1,8 +1,8 @@
 //! Which certificates a member uses and requires while TLS is turned on or off in a running cluster.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use pgha_core::config::{Clear, Config};
+use pgha_core::config::Config;
 use serde::Serialize;
 
 use super::installed::{installed_config, installed_configs};
@@ -13,11 +13,9 @@ use super::names::{
 use crate::credentials::pki::CertificateKind;
 use crate::host::facts::Facts;
 use crate::inventory::model::Cluster;
-use crate::inventory::{LegacyAccess, Role, Tls};
+use crate::inventory::{Role, Tls};
 use crate::roles::blueprint::HostContext;
-use crate::roles::haproxy::installed::checks_encrypted;
-use crate::roles::legacy;
-use crate::roles::tls_migration::TlsStage;
+use crate::roles::migration;
 
 /// A TLS section of `agent.toml`.
 #[derive(Serialize)]
@@ -39,36 +37,18 @@ impl TlsFiles {
     }
 }
 
-/// `postgres.tls` of the inventory, or what an upgraded cluster has kept instead.
-pub(in crate::roles) fn postgres_tls(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Tls {
-    let kept = legacy::kept(cluster, all);
-    match () {
-        () if kept.contains(&LegacyAccess::PostgresOwnCertificates) => Tls::Off,
-        () if kept.contains(&LegacyAccess::PostgresPlaintext) => Tls::Allow,
-        () => cluster.tls,
-    }
-}
-
 /// PostgreSQL's TLS files, if it uses TLS. Members receive certificates before they require them from each other, and stop
 /// requiring them before they lose them, so either change takes two passes.
 pub(super) fn postgres_files(context: &HostContext<'_>) -> Option<TlsFiles> {
-    let wanted = postgres_tls(context.cluster, context.all) != Tls::Off;
+    let wanted = context.cluster.tls != Tls::Off;
     (wanted || any_requires_certificates(context.cluster, context.all))
         .then(|| TlsFiles::of(POSTGRES_CERTIFICATE, wanted && all_certified(context)))
 }
 
-/// The agent's TLS files for REST or for ZooKeeper, once it uses them.
-pub(super) fn agent_files(context: &HostContext<'_>, kind: CertificateKind) -> Option<TlsFiles> {
-    let stage = context.tls_stage();
-    // With `required`, an agent restricts the znodes to agents.
-    let stays_open = kind == ZOOKEEPER_CLIENT_CERTIFICATE && context.keeps(LegacyAccess::ZookeeperPlaintext);
-    (stage >= TlsStage::Used).then(|| TlsFiles::of(kind, stage == TlsStage::Required && !stays_open))
-}
-
-/// Whether every member has a certificate, or gets its first one with its first configuration.
+/// Whether every member has a certificate, or gets its first one before it starts.
 fn all_certified(context: &HostContext<'_>) -> bool {
     let own = installed_config(context.facts);
-    if own.as_ref().is_some_and(requires_certificates) {
+    if own.as_ref().is_some_and(requires_certificates) || migration::is_needed(context.cluster, context.all) {
         return true;
     }
     context.cluster.with(Role::Postgres).all(|host| match context.all.get(host.name.as_str()) {
@@ -91,21 +71,10 @@ fn any_requires_certificates(cluster: &Cluster, all: &BTreeMap<String, Facts>) -
     installed_configs(cluster, all).any(|config| requires_certificates(&config))
 }
 
-/// Whether agents must still accept plaintext, because a member or balancer has not yet switched to TLS.
-pub(super) fn accepts_plaintext(cluster: &Cluster, all: &BTreeMap<String, Facts>, stage: TlsStage) -> bool {
-    let clear: BTreeSet<Clear> = installed_configs(cluster, all).map(|config| config.rest.clear).collect();
-    // If one member already rejects plaintext, an earlier pass has seen every balancer check over TLS.
-    let all_open = clear.iter().eq([&Clear::Everything]);
-    stage < TlsStage::Required || (all_open && !checks_encrypted(cluster, all))
-}
-
 /// Describes the TLS change that needs another pass.
 pub(crate) fn left_for_later(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Option<&'static str> {
     let plain = || installed_configs(cluster, all).any(|config| config.postgres.tls.is_none());
-    if accepts_plaintext(cluster, all, TlsStage::next(cluster, all)) {
-        return Some("HAProxy switches its health checks to TLS; agents stop accepting plaintext in the next pass");
-    }
-    match postgres_tls(cluster, all) {
+    match cluster.tls {
         Tls::Off => any_requires_certificates(cluster, all).then_some(
             "members stop requiring certificates from each other; the certificates are removed in the next pass",
         ),

@@ -77,7 +77,7 @@ impl Descriptor for Zookeeper {
 impl Security for Zookeeper {
     fn ports(&self, _cluster: &Cluster, _host: &Host) -> Vec<Port> {
         vec![
-            Port { is_legacy: true, ..Port::new(ZOOKEEPER_PORT, UNIT).allow(&[Role::Postgres]) },
+            Port { is_legacy: true, ..Port::new(ZOOKEEPER_PORT, UNIT) },
             Port::new(ZOOKEEPER_TLS_PORT, UNIT).required_by(&[Role::Postgres]),
             Port::new(ZOOKEEPER_PEER_PORTS.0, UNIT).required_by(&[Role::Zookeeper]),
             Port::new(ZOOKEEPER_PEER_PORTS.1, UNIT).required_by(&[Role::Zookeeper]),
@@ -105,7 +105,6 @@ impl Preflight for Zookeeper {
         let wanted = membership::planned_voters(blueprint, all);
         preflight::check_overlap(&blueprint.cluster, &blueprint.reachable(all), &wanted, findings);
         address_change::check(blueprint, all, findings);
-        preflight::check_session_limit(&blueprint.cluster, &blueprint.reachable(all), findings);
     }
 
     fn fsync_directory(&self) -> Option<&'static str> {

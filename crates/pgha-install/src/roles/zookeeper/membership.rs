@@ -120,8 +120,7 @@ mod tests {
 
     #[test]
     fn a_server_without_its_data_is_a_new_one() {
-        let ensemble =
-            Ensemble { version: 1, voters: voters(&cluster(["a", "b", "c"]), &BTreeMap::new()), lists_clients: false };
+        let ensemble = Ensemble { version: 1, voters: voters(&cluster(["a", "b", "c"]), &BTreeMap::new()) };
         let serves = Facts { ensemble: Some(ensemble), ..Facts::default() };
         let mut all = BTreeMap::from([("a".to_owned(), serves), ("b".to_owned(), Facts::default())]);
         let id = FileFact { text: Some("1\n".to_owned()), ..FileFact::default() };

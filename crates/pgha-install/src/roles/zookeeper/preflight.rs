@@ -1,7 +1,7 @@
-//! Refuses changes of the ensemble that would cost its quorum or its clients, and a session timeout that it does not grant.
+//! Refuses changes of the ensemble that would cost its quorum or its clients.
 
 use super::membership::has_joined_ensemble;
-use super::names::{RUNNING_CONFIG, UNIT};
+use super::names::UNIT;
 use crate::host::ensemble::{Ensemble, Voters};
 use crate::host::facts::Facts;
 use crate::host::manifest::Manifest;
@@ -50,26 +50,11 @@ pub(super) fn check_overlap(cluster: &Cluster, known: &[(&Host, &Facts)], wanted
     }
 }
 
-/// Hosts change one at a time, so an agent with the new timing meets servers that still have an earlier release's limit.
-pub(super) fn check_session_limit(cluster: &Cluster, known: &[(&Host, &Facts)], findings: &mut Findings) {
-    let needed = cluster.timing().session().0;
-    for (host, facts) in known.iter().filter(|(_, facts)| facts.runs(UNIT)) {
-        let text = facts.files.get(RUNNING_CONFIG).and_then(|file| file.text.as_deref()).unwrap_or_default();
-        let limit = text.lines().find_map(|line| line.strip_prefix("maxSessionTimeout=")?.parse::<u64>().ok());
-        if let Some(limit) = limit.filter(|limit| *limit < needed) {
-            findings.refuse(
-                host,
-                format!("`failover_delay` needs ZooKeeper sessions of {needed} ms, and its server grants {limit} ms"),
-                "run `pgha-install` without `failover_delay` first, which raises that limit",
-            );
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use super::super::names::RUNNING_CONFIG;
     use super::*;
-    use crate::host::facts::{FileFact, UnitFact};
+    use crate::host::facts::FileFact;
     use crate::host::manifest;
 
     #[test]
@@ -126,21 +111,6 @@ mod tests {
                 (cluster.hosts.iter().zip([&old, target]).collect::<Vec<_>>(), Findings::default());
             check_overlap(&cluster, &known, &Voters::read(wanted), &mut findings);
             assert_eq!(findings.refusals.len(), refusals, "{firewall} {wanted}");
-        }
-    }
-
-    #[test]
-    fn a_long_failover_delay_needs_upgraded_servers() {
-        for (delay, limit, refusals) in [(48, 60_000, 0), (49, 60_000, 1), (60, 120_000, 0)] {
-            let hosts = "hosts = [{ name = 'a', roles = ['postgres', 'zookeeper', 'archive'] }]";
-            let cluster =
-                crate::inventory::parse("t", &format!("{hosts}\n[cluster]\nfailover_delay = {delay}")).unwrap();
-            let (mut facts, mut findings) = (Facts::default(), Findings::default());
-            let text = Some(format!("maxSessionTimeout={limit}\n"));
-            facts.files.insert(RUNNING_CONFIG.to_owned(), FileFact { text, ..FileFact::default() });
-            facts.units.insert(UNIT.to_owned(), UnitFact { active: "active".to_owned(), ..UnitFact::default() });
-            check_session_limit(&cluster, &[(&cluster.hosts[0], &facts)], &mut findings);
-            assert_eq!(findings.refusals.len(), refusals, "{delay}");
         }
     }
 }

@@ -10,13 +10,11 @@ use super::membership::{initial_servers, voters};
 use super::names::{CA_FILE, CERTIFICATE, CERTIFICATE_FILE, CONFIG, DATA, ID, SERVERS, UNIT};
 use crate::credentials::pki::{Authority, Pair};
 use crate::credentials::secrets::Secrets;
-use crate::inventory::LegacyAccess;
 use crate::inventory::model::{ZOOKEEPER_PORT, ZOOKEEPER_TLS_PORT};
 use crate::resource::{Directory, File, Mask, SystemUser, Unit};
 use crate::roles::blueprint::HostContext;
 use crate::roles::steps::{Phase, StepBuilder};
 use crate::roles::template::{RenderError, Template};
-use crate::roles::tls_migration::TlsStage;
 
 static ZOO_CFG: Template = Template::new("zoo.cfg", include_str!("../../../templates/zoo.cfg.tera"));
 
@@ -35,13 +33,9 @@ struct Values {
     tick: u64,
     session_min: u64,
     session_max: u64,
-    /// The plaintext port, while any client needs it.
-    client_port: Option<u16>,
     tls_port: u16,
     certificate: &'static str,
     authority: &'static str,
-    /// The TLS settings for connections between servers.
-    quorum_tls: &'static str,
     /// Whether this host's address is a host name.
     named: bool,
     administrator: String,
@@ -50,17 +44,13 @@ struct Values {
 pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), RenderError> {
     let timing = context.cluster.timing();
     let (min, max) = timing.session_bounds();
-    let has_plaintext_port =
-        context.tls_stage() < TlsStage::Required || context.keeps(LegacyAccess::ZookeeperPlaintext);
     let config = ZOO_CFG.render(&Values {
         tick: timing.tick.0,
         session_min: min.0,
         session_max: max.0,
-        client_port: has_plaintext_port.then_some(ZOOKEEPER_PORT),
         tls_port: ZOOKEEPER_TLS_PORT,
         certificate: CERTIFICATE_FILE,
         authority: CA_FILE,
-        quorum_tls: context.tls_stage().quorum_settings(),
         named: context.host.cluster_address.ip().is_none(),
         administrator: administrator(&context.blueprint.secrets),
     })?;
@@ -76,7 +66,7 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     steps.directory(&format!("{DATA}/conf"), 0o750, "zookeeper", "zookeeper");
     certificates(context, steps);
     let config = File::public(CONFIG, config).redacts("DigestAuthenticationProvider.superDigest=");
-    steps.file(config.owned(0o640, "root", "zookeeper"));
+    steps.file(config.disturbs(closes_plaintext_port(context)).owned(0o640, "root", "zookeeper"));
     steps.file(File::public(SERVERS, initial_servers(context, &voters, own)));
     steps.file(File::public(ID, format!("{own}\n")).owned(0o644, "zookeeper", "zookeeper"));
     steps.file(
@@ -106,6 +96,14 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     }
     steps.add(Phase::Ensemble, unit);
     Ok(())
+}
+
+/// Tells the operator if the server has the port for clients without a certificate, which version 0.1 used.
+fn closes_plaintext_port(context: &HostContext<'_>) -> Option<String> {
+    let installed = context.facts.files.get(CONFIG)?.text.as_deref()?;
+    installed.lines().any(|line| line.starts_with("clientPort=")).then(|| {
+        format!("ZooKeeper closes port {ZOOKEEPER_PORT}: other clients need port {ZOOKEEPER_TLS_PORT} and an agent's certificate")
+    })
 }
 
 fn certificates(context: &HostContext<'_>, steps: &mut StepBuilder) {

@@ -2,8 +2,9 @@
 //!
 //! `PGHA_RELEASE` is a directory with the release's binaries and its `lab.toml`, and `PGHA_SIM` is this version's `pgha-sim`.
 
-pub(crate) mod calls;
+pub(crate) mod access;
 pub(crate) mod data;
+mod migration;
 
 use std::{
     env, fs,
@@ -23,16 +24,6 @@ use crate::site::{Said, Site};
 
 /// Restarts of agents, of ZooKeeper and of HAProxy must cost less than a lease.
 const GAP: f64 = 5.0;
-/// What an upgraded cluster reports for each kind of legacy access.
-const NOTICE: &str = "as before the upgrade, ";
-/// Closes all legacy access.
-const KEYS: [(&str, &str); 5] = [
-    ("postgres", "tls = \"require\""),
-    ("postgres", "superuser = []"),
-    ("rest", "clear = \"nothing\""),
-    ("haproxy", "stats_tls = true"),
-    ("zookeeper", "tls = \"require\""),
-];
 
 fn release() -> Result<PathBuf> {
     Ok(env::var_os("PGHA_RELEASE").context("PGHA_RELEASE is not set: run `cargo xtask test --long upgrade`")?.into())
@@ -86,13 +77,22 @@ pub(crate) fn failover(site: &Site<'_>) -> Result<String> {
     Ok(format!("{} to {new}; gap {:.2} s, {} rows lost", old.name(), report.longest_gap, report.lost))
 }
 
+/// One run, or one that is killed and repeated, brings the cluster to the inventory and leaves nothing for another.
 pub(crate) fn upgrade(site: &Site<'_>) -> Result<String> {
+    let release = release()?;
+    let note = match migration::INTERRUPTIONS.into_iter().find(|(name, ..)| release.ends_with(name)) {
+        Some((_, stage, is_stopped)) => migration::run(site, stage, is_stopped)?,
+        None => install_under_load(site)?,
+    };
+    succeeded(site.install(&site.inventory(), &["--plan", "--check"])?).context("something is left to do")?;
+    ensure!(fs::read(site.inventory())? == fs::read(release.join("lab.toml"))?, "the inventory was changed");
+    succeeded(site.status()?)?;
+    Ok(note)
+}
+
+/// Nothing of the release is still in effect.
+pub(crate) fn runs_this_version(site: &Site<'_>) -> Result<String> {
     let cluster = site.cluster()?;
-    cluster.await_complete(CONVERGED)?;
-    reports_legacy_access(site, &succeeded(site.install(&site.inventory(), &["--plan"])?)?)?;
-    let note = install_under_load(site)?;
-    ensure!(fs::read(site.inventory())? == fs::read(release()?.join("lab.toml"))?, "the inventory was changed");
-    reports_legacy_access(site, &succeeded(site.status()?)?)?;
     let primary = cluster.await_complete(CONVERGED)?.primary;
     let command = format!("{:?}", cluster.write("SHOW archive_command")?);
     ensure!(command.contains("--no-archive-async"), "the release's archive_command is still in effect: {command}");
@@ -109,46 +109,16 @@ pub(crate) fn upgrade(site: &Site<'_>) -> Result<String> {
             ensure!(cluster.host(name)?.run(&running)?.as_bytes() == built, "{name} runs the old {binary}");
         }
     }
-    Ok(note)
+    Ok(String::new())
 }
 
-/// The keys that the notices name close all legacy access, and it stays closed if they are removed again.
-pub(crate) fn close_legacy_access(site: &Site<'_>) -> Result<String> {
-    let original = fs::read_to_string(site.inventory())?;
-    let mut inventory: toml::Table = toml::from_str(&original)?;
-    for (section, line) in KEYS {
-        let section = inventory.entry(section).or_insert_with(|| toml::Table::new().into());
-        section.as_table_mut().context("not a table")?.extend(toml::from_str::<toml::Table>(line)?);
-    }
-    fs::write(site.inventory(), toml::to_string(&inventory)?)?;
-    let note = install_under_load(site)?;
-    let refused = calls::legacy_access_is_refused(site)?;
-    if calls::had_legacy_access(site)? {
-        fs::write(site.inventory(), original)?;
-        succeeded(site.install(&site.inventory(), &["--plan", "--check"])?).context("without the keys")?;
-    }
-    ensure!(!succeeded(site.status()?)?.contains(NOTICE), "status still reports legacy access");
-    Ok(format!("{refused} calls refused; {note}"))
-}
-
-/// One run brings the cluster to the inventory, and leaves nothing for a second one.
 fn install_under_load(site: &Site<'_>) -> Result<String> {
+    site.cluster()?.await_complete(CONVERGED)?;
     let workload = Workload::start(Settings::paced(site.cluster()?.application(&site.secrets())?))?;
     let output = succeeded(site.install(&site.inventory(), &["--yes"])?)?;
     let report = workload.finish()?;
     ensure!(report.holds() && report.longest_gap < GAP, "{report}\n{output}");
-    succeeded(site.install(&site.inventory(), &["--plan", "--check"])?).context("something is left to do")?;
     Ok(format!("gap {:.2} s, {} of {} rows lost", report.longest_gap, report.lost, report.acknowledged))
-}
-
-fn reports_legacy_access(site: &Site<'_>, output: &str) -> Result<()> {
-    let expected = calls::had_legacy_access(site)?;
-    for (section, line) in KEYS {
-        let advice = format!("`{line}` in [{section}]");
-        let is_reported = output.lines().any(|line| line.contains(NOTICE) && line.contains(&advice));
-        ensure!(is_reported == expected, "{advice} reported: {is_reported}\n{output}");
-    }
-    Ok(())
 }
 
 fn succeeded(said: Said) -> Result<String> {

@@ -16,7 +16,6 @@ use crate::roles::blueprint::Blueprint;
 use crate::roles::descriptor::{Findings, Refusal};
 use crate::roles::postgres::hba::Rule;
 use crate::roles::postgres::installed::installed_configs;
-use crate::roles::postgres::tls::postgres_tls;
 
 /// A CA that expires within this is reported.
 const CA_NOTICE: SignedDuration = SignedDuration::from_hours(90 * 24);
@@ -25,13 +24,7 @@ const CRL_NOTICE: SignedDuration = SignedDuration::from_hours(48);
 
 pub(in crate::roles::postgres) fn check(blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
     let cluster = &blueprint.cluster;
-    let tls = postgres_tls(cluster, all);
-    let has_tls = tls != Tls::Off;
     if let Some(file) = &cluster.authentication.client_ca {
-        if !has_tls {
-            let what = "postgres.client_ca needs TLS that pgha manages, and this cluster has its own certificates";
-            refuse(findings, what.to_owned(), "set postgres.tls, or add the CA to your own ssl_ca_file");
-        }
         let cas = check_ca(blueprint, file, findings);
         if let Some(file) = &cluster.authentication.client_crl {
             check_crl(blueprint, all, file, &cas, findings);
@@ -41,7 +34,7 @@ pub(in crate::roles::postgres) fn check(blueprint: &Blueprint, all: &BTreeMap<St
     check_password(blueprint, all, findings);
     for (rule, number) in cluster.hba.iter().zip(1..).filter_map(|(line, number)| Some((Rule::parse(line)?, number))) {
         // Not by its text, which may have a password.
-        let remarks = remarks(blueprint, &rule, tls).into_iter();
+        let remarks = remarks(blueprint, &rule, cluster.tls).into_iter();
         findings.remarks.extend(remarks.map(|text| format!("postgres.hba: rule {number} {text}")));
     }
 }

@@ -1,22 +1,18 @@
 //! The lines of `pg_hba.conf` that follow the agent's own, which admit the members' roles and cannot be overridden.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use pgha_core::config::Config;
 
 use super::rule::Rule;
-use crate::host::facts::Facts;
-use crate::inventory::LegacyAccess;
 use crate::inventory::model::{Cluster, Database, POOLER_ROLE};
 use crate::inventory::network::Network;
 use crate::inventory::{Role, Tls};
 use crate::roles::addresses::Addresses;
 use crate::roles::blueprint::HostContext;
 use crate::roles::clients::locked_out;
-use crate::roles::legacy;
 use crate::roles::postgres::authentication::rules::complete;
 use crate::roles::postgres::installed::installed_config;
-use crate::roles::postgres::tls::postgres_tls;
 
 /// Precedes the operator's rules, so that one for `all` users does not admit the superuser.
 const NO_SUPERUSER: &str = "host all postgres all reject";
@@ -36,15 +32,14 @@ pub(crate) struct Lines {
 }
 
 impl Lines {
-    pub(crate) fn of(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Self {
-        let kind = if postgres_tls(cluster, all) == Tls::Require { "hostssl" } else { "host" };
+    pub(crate) fn of(cluster: &Cluster) -> Self {
+        let kind = if cluster.tls == Tls::Require { "hostssl" } else { "host" };
         let allow = |user: &str, network: &str| format!("{kind} all {user} {network} {}", cluster.logins.method());
-        let is_closed = !legacy::kept(cluster, all).contains(&LegacyAccess::RemoteSuperuser);
         let superuser = cluster.superuser.iter().map(|network| allow("postgres", &network.to_string()));
         let balancers = cluster.at_both_sites(Role::Haproxy).filter_map(|host| host.cluster_address.network());
         let clients =
             cluster.clients.iter().map(ToString::to_string).chain(balancers.map(|address| address.to_string()));
-        let comes_first = |line: &String| is_closed && Rule::parse(line).is_some_and(|it| it.rejects_only_superuser());
+        let comes_first = |line: &String| Rule::parse(line).is_some_and(|it| it.rejects_only_superuser());
         let (superuser_rejections, others): (_, Vec<String>) = cluster.hba.iter().cloned().partition(comes_first);
         let (mut operator, mut last, mut admits_proxied) = (Vec::new(), Vec::new(), false);
         for line in others {
@@ -58,7 +53,7 @@ impl Lines {
         }
         Self {
             superuser_rejections,
-            superuser: superuser.chain(is_closed.then(|| NO_SUPERUSER.to_owned())).collect(),
+            superuser: superuser.chain([NO_SUPERUSER.to_owned()]).collect(),
             pooler: pooler(cluster, kind),
             operator,
             clients: clients.map(|network| allow("all", &network)).collect(),
@@ -95,8 +90,7 @@ pub(crate) fn may_cover_balancer(cluster: &Cluster, rule: &Rule) -> bool {
 
 /// `hba` of `agent.toml`.
 pub(crate) fn lines(context: &HostContext<'_>) -> Vec<String> {
-    let Lines { superuser_rejections, superuser, pooler, operator, clients, last } =
-        Lines::of(context.cluster, context.all);
+    let Lines { superuser_rejections, superuser, pooler, operator, clients, last } = Lines::of(context.cluster);
     let completed = |line: String| match Rule::parse(&line) {
         Some(rule) => complete(context.blueprint, &line, &rule.method),
         None => vec![line],
@@ -107,7 +101,7 @@ pub(crate) fn lines(context: &HostContext<'_>) -> Vec<String> {
 
 /// The source's hosts have a password, but no certificate of the cluster. They query the positions of the logical slots.
 fn following_sources(context: &HostContext<'_>) -> Vec<String> {
-    let kind = if postgres_tls(context.cluster, context.all) == Tls::Off { "host" } else { "hostssl" };
+    let kind = if context.cluster.tls == Tls::Off { "host" } else { "hostssl" };
     let user = context.blueprint.secrets.replication_user();
     let allow = |address: Network| format!("{kind} replication,postgres {user} {address} scram-sha-256");
     context.cluster.following_sources().into_iter().map(Network::from).map(allow).collect()
@@ -124,11 +118,14 @@ pub(crate) fn changes(context: &HostContext<'_>) -> String {
     let (before, after) = (postgres.hba, lines(context));
     let mut text = String::new();
     let allowed_plaintext = |line: &String| line.starts_with("host all all ") && !context.cluster.hba.contains(line);
-    if postgres_tls(context.cluster, context.all) == Tls::Require && before.iter().any(allowed_plaintext) {
+    if context.cluster.tls == Tls::Require && before.iter().any(allowed_plaintext) {
         text += "; clients without TLS will be rejected (postgres.tls = \"allow\" accepts them)";
     }
-    if !context.keeps(LegacyAccess::RemoteSuperuser) && before.iter().all(|line| line != NO_SUPERUSER) {
+    if before.iter().all(|line| line != NO_SUPERUSER) {
         text += "; the role postgres can no longer connect remotely (postgres.superuser lists the networks to allow)";
+    }
+    if context.facts.postgres_ssl && postgres.tls.is_none() && context.cluster.tls != Tls::Off {
+        text += "; clients that verify the server need the cluster CA (postgres.tls = \"off\" keeps your certificates)";
     }
     let allowed_md5 = |line: &String| line.ends_with(" md5") && !after.contains(line);
     if !context.cluster.logins.md5_passwords && before.iter().any(allowed_md5) {
@@ -165,8 +162,8 @@ pub(crate) fn lockout(context: &HostContext<'_>) -> Option<String> {
 }
 
 /// The first of the operator's rules that may keep the owner of `database` from logging in through a balancer with its password.
-pub(crate) fn obstacle(cluster: &Cluster, all: &BTreeMap<String, Facts>, database: &Database) -> Option<String> {
-    let tls = postgres_tls(cluster, all) != Tls::Off;
+pub(crate) fn obstacle(cluster: &Cluster, database: &Database) -> Option<String> {
+    let tls = cluster.tls != Tls::Off;
     let may_be_balancer = |network: Network| {
         let mut addresses = cluster.at_both_sites(Role::Haproxy).map(|host| host.cluster_address.network());
         addresses.any(|address| address.is_none_or(|address| network.contains(address)))
@@ -176,7 +173,7 @@ pub(crate) fn obstacle(cluster: &Cluster, all: &BTreeMap<String, Facts>, databas
             && rule.may_match_login(&database.name, &database.owner, tls)
             && rule.network().is_none_or(may_be_balancer)
     };
-    let Lines { operator, .. } = Lines::of(cluster, all);
+    let Lines { operator, .. } = Lines::of(cluster);
     operator.iter().filter_map(|line| Rule::parse(line)).find(obstructs).map(|rule| rule.line)
 }
 
@@ -191,8 +188,8 @@ pub(crate) fn admitted(cluster: &Cluster) -> Vec<Network> {
 }
 
 /// The networks from which the operator's rules reject every client. Only a balancer can enforce that for its own clients.
-pub(crate) fn blocked(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Vec<Network> {
-    let tls_required = postgres_tls(cluster, all) == Tls::Require;
+pub(crate) fn blocked(cluster: &Cluster) -> Vec<Network> {
+    let tls_required = cluster.tls == Tls::Require;
     let rules = rules(cluster);
     let blocked = rules.iter().enumerate().filter_map(|(index, rule)| {
         let network = rule.network().filter(|network| {

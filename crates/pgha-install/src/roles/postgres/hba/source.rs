@@ -1,7 +1,5 @@
 //! The lines with which the source of an adoption admits the new hosts. They precede its own, and match no other address.
 
-use std::collections::BTreeMap;
-
 use pgha_core::config::REWIND_USER;
 use pgha_core::postgres::hba::Token;
 
@@ -17,7 +15,7 @@ pub(crate) fn for_source(cluster: &Cluster, replication_user: &str) -> Vec<Strin
     let networks = |role: Role| cluster.with(role).filter_map(|host| host.cluster_address.network());
     let member = |it: Network| format!("host replication,postgres {replication_user},{REWIND_USER} {it} scram-sha-256");
     let mut lines: Vec<String> = networks(Role::Postgres).map(member).collect();
-    let Lines { superuser_rejections, superuser, pooler, operator, clients, .. } = Lines::of(cluster, &BTreeMap::new());
+    let Lines { superuser_rejections, superuser, pooler, operator, clients, .. } = Lines::of(cluster);
     let own = [superuser_rejections, superuser, pooler, operator, clients].concat();
     for balancer in networks(Role::Haproxy) {
         lines.extend(own.iter().filter_map(|line| narrow(&Rule::parse(line)?, balancer, has_tls)));

@@ -30,7 +30,7 @@ fn warnings(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Vec<String> {
             "postgres.superuser includes HAProxy on {covered}: every client that HAProxy accepts can try to log in as postgres"
         ));
     }
-    let lines = Lines::of(cluster, all);
+    let lines = Lines::of(cluster);
     let mut earlier: Vec<Rule> = Rule::parse(LOCAL_SUPERUSER).into_iter().collect();
     for (lines, is_operators) in
         [(&lines.superuser_rejections, true), (&lines.superuser, false), (&lines.operator, true)]
@@ -95,7 +95,7 @@ fn proxied(addresses: Addresses<'_>, rule: &Rule) -> Option<String> {
         let remedy =
             if rule.rejects() { "reject the role from `all`, or narrow postgres.clients" } else { "connect directly" };
         // HAProxy itself enforces such a rule.
-        let is_enforced = blocked(cluster, addresses.all).iter().any(|network| rule.network() == Some(*network));
+        let is_enforced = blocked(cluster).iter().any(|network| rule.network() == Some(*network));
         return (!is_enforced).then(|| {
             format!("does not apply through HAProxy, where PostgreSQL sees HAProxy's address instead of the client's: {remedy}")
         });
