@@ -522,6 +522,15 @@ fn a_stored_failsafe_mode_is_migrated_once() {
     }
 }
 
+#[test]
+fn parameters_that_a_release_accepted_are_ignored_with_a_remark() {
+    let text = "hosts = [{ name = 'a', roles = ['postgres', 'zookeeper', 'archive'] }]\n\
+                postgres.parameters.update_process_title = false";
+    let cluster = inventory::parse("t", text).unwrap();
+    assert!(cluster.parameters.is_empty());
+    assert!(cluster.remarks.iter().any(|remark| remark.contains("update_process_title is ignored")));
+}
+
 /// Replaces text in a file, on all hosts that have it.
 fn edit(all: &mut BTreeMap<String, Facts>, path: &str, from: &str, to: &str) {
     for file in all.values_mut().filter_map(|facts| facts.files.get_mut(path)) {

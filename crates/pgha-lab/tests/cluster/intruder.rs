@@ -14,7 +14,7 @@ const SOON: Duration = Duration::from_secs(60);
 const GAP: f64 = 5.0;
 
 /// `ZooKeeper`'s own client on a database host, with this certificate.
-fn zookeeper(certificate: &str, command: &str) -> String {
+pub(crate) fn zookeeper(certificate: &str, command: &str) -> String {
     format!(
         "java -cp '/usr/share/java/*' -Dzookeeper.client.secure=true \
          -Dzookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty \

@@ -4,35 +4,29 @@ use std::fs;
 
 use anyhow::{Result, ensure};
 use pgha_lab::{
-    cluster::{BALANCER, DATABASES, secret},
+    cluster::{BALANCER, secret},
     quote,
 };
 
+use crate::intruder::zookeeper;
 use crate::site::{Site, feed};
-
-const ZOOKEEPER_CLI: &str = "timeout 30 java -cp '/usr/share/java/*' org.apache.zookeeper.ZooKeeperMain";
 
 /// Afterwards the inventory admits the superuser, as which the other sections query.
 pub(crate) fn is_closed(site: &Site<'_>) -> Result<String> {
     let admits_superuser = fs::read_to_string(site.inventory())?.contains("superuser =");
     let psql = |options: &str| format!("psql -XAtc \"SELECT 'admitted'\" 'host={BALANCER} {options}'");
     let superuser = if admits_superuser { "admitted" } else { "pg_hba.conf rejects connection" };
-    let server = "-Dzookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty -Dzookeeper.client.secure=true \
-                  -Dzookeeper.ssl.hostnameVerification=false -Dzookeeper.ssl.keyStore.location=/etc/pgha/zookeeper/server.pem \
-                  -Dzookeeper.ssl.trustStore.location=/etc/pgha/zookeeper/ca.crt -Dzookeeper.ssl.trustStore.type=PEM";
-    let read_as_server =
-        format!("JAVA_TOOL_OPTIONS='{server}' {ZOOKEEPER_CLI} -server db1:2281 get /service/main/config");
     let mut attempts = vec![
         ("app_password", psql("user=app sslmode=require"), "admitted"),
         ("app_password", psql("user=app sslmode=disable"), "no encryption"),
         ("superuser_password", psql("user=postgres"), superuser),
         ("haproxy_stats_password", format!("curl -sSk -m 10 https://{BALANCER}:7000/"), "401"),
         ("haproxy_stats_password", format!("curl -sS -m 10 http://{BALANCER}:7000/"), "curl: ("),
-        ("rest_password", "curl -sS -m 10 http://db1:8008/cluster".to_owned(), "requires TLS"),
-        ("rest_password", read_as_server, "nsufficient permission"),
+        ("rest_password", "curl -sS -m 10 http://10.77.0.11:8008/cluster".to_owned(), "requires TLS"),
+        ("rest_password", zookeeper("zookeeper/server", "get /service/main/config"), "nsufficient permission"),
     ];
-    let plaintext = |name: &str| ("rest_password", format!("exec 3<>/dev/tcp/{name}/2181"), "Connection refused");
-    attempts.extend(DATABASES.map(plaintext));
+    let plaintext = |host: u8| ("rest_password", format!("exec 3<>/dev/tcp/10.77.0.{host}/2181"), "Connection refused");
+    attempts.extend([11, 12, 13].map(plaintext));
     for (key, script, expected) in &attempts {
         let password = format!("export PGPASSWORD={}", quote(&secret(&site.secrets(), key)?));
         let said = feed(&site.lab.host("db2")?, &format!("eval \"$(cat)\"; {script}"), &password)?;
