@@ -79,7 +79,7 @@ impl Blueprint {
 
     /// Describes a change that this pass starts and another pass must complete.
     pub fn left_for_later(&self, all: &BTreeMap<String, Facts>) -> Option<&'static str> {
-        let is_behind = !self.cluster.hosts.is_empty() && defaults::revision(all) < REVISION;
+        let is_behind = !self.cluster.hosts.is_empty() && defaults::revision(&self.cluster, all) < REVISION;
         let settings = is_behind.then_some("a second pass completes the migration of the stored settings");
         let access = clone::pending_on(&self.cluster, all)
             .map(|_| "a second pass removes the credentials of the clone's source");

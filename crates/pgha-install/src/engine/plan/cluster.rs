@@ -16,7 +16,7 @@ use crate::engine::removal;
 use crate::host::facts::Facts;
 use crate::host::manifest;
 use crate::roles::cluster_settings::{self, SettingChange};
-use crate::roles::cluster_settings::{defaults, failsafe, strict};
+use crate::roles::cluster_settings::{defaults, strict};
 use crate::roles::{Blueprint, changes_timing, compare_lease, migration, registry, upgrade_state};
 
 /// All changes of one pass.
@@ -67,7 +67,6 @@ impl Plan {
         });
         let current = all.values().find_map(|facts| facts.settings.as_ref());
         let named = current.into_iter().flat_map(|config| cluster_settings::changes(cluster, config));
-        let unset = current.and_then(|config| failsafe::change(cluster, config, defaults::recorded(all)));
         let runs = |name: &NodeName| all.contains_key(name.as_str()) && !upgrade_state::is_reserve(name, all.values());
         let strict = current.map(|config| strict::changes(cluster, config, |host| runs(&host.name)));
         let primary = all.iter().find(|(_, facts)| facts.is_primary());
@@ -92,11 +91,7 @@ impl Plan {
             pause: (left && paused) || (alive && differs && !paused),
             lease_change: primary.map(|(name, facts)| (name.clone(), compare_lease(blueprint, facts))),
             ensemble: EnsembleChange::make(blueprint, all).filter(|_| !cluster.hosts.is_empty()),
-            settings: named
-                .chain(defaults::changes(cluster, all))
-                .chain(unset)
-                .chain(strict.unwrap_or_default())
-                .collect(),
+            settings: named.chain(defaults::changes(cluster, all)).chain(strict.unwrap_or_default()).collect(),
             stops_cluster,
             database,
         };

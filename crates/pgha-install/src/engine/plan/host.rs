@@ -50,7 +50,8 @@ impl HostPlan {
         let steps = blueprint.steps(host, all)?;
         let resources = steps.iter().map(|step| (step.resource.id(), step.resource.digest())).collect();
         let installed = Manifest::of(facts);
-        let wanted = Manifest::new(&blueprint.cluster, &blueprint.secrets, resources, defaults::revision(all))
+        let revision = defaults::revision(&blueprint.cluster, all);
+        let wanted = Manifest::new(&blueprint.cluster, &blueprint.secrets, resources, revision)
             .remembering(&Manifest::all_of(facts));
         let mut before = Preceding::default();
         let mut items = Vec::new();

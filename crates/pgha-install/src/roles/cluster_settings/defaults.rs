@@ -9,6 +9,7 @@ use pgha_core::postgres::parameters::defaults::{self, FORMER, FormerDefault, REV
 use serde_json::json;
 
 use super::changes::SettingChange;
+use super::failsafe;
 use crate::host::facts::Facts;
 use crate::host::manifest::Manifest;
 use crate::inventory::model::Cluster;
@@ -42,21 +43,21 @@ pub(crate) fn changes(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Vec<S
         after: json!(former.replacement),
         former_default: true,
     };
-    outdated(&cluster.parameters, &config.settings().parameters, recorded(all)).into_iter().map(change).collect()
+    let parameters = outdated(&cluster.parameters, &config.settings().parameters, recorded(all));
+    parameters.into_iter().map(change).chain(failsafe::change(cluster, config, recorded(all))).collect()
 }
 
-/// The revision of the defaults that the cluster has after this pass. It stays if the settings could not be read, and in the pass
-/// that stops an old cluster, which writes the manifests before it changes the settings.
-pub(crate) fn revision(all: &BTreeMap<String, Facts>) -> u32 {
-    let is_readable = all.values().any(|facts| facts.settings.is_some());
+/// The revision of the defaults that this pass records. A manifest can be written before the settings change, so only a pass
+/// that finds them migrated raises it.
+pub(crate) fn revision(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> u32 {
+    let is_migrated = all.values().any(|facts| facts.settings.is_some()) && changes(cluster, all).is_empty();
     // An interrupted migration from format 1 has no manifest either.
     let has_begun_as_new = |facts: &Facts| Manifest::begun(facts).is_none_or(|begun| begun.defaults > 0);
     let is_new = all.values().all(|it| Manifest::of(it).is_none() && !it.is_in_use() && has_begun_as_new(it));
-    if (is_readable || is_new) && !all.values().any(migration::is_old) { REVISION } else { recorded(all) }
+    if (is_migrated || is_new) && !all.values().any(migration::is_old) { REVISION } else { recorded(all) }
 }
 
-/// The revision that it has now.
-pub(crate) fn recorded(all: &BTreeMap<String, Facts>) -> u32 {
+fn recorded(all: &BTreeMap<String, Facts>) -> u32 {
     all.values().filter_map(Manifest::of).map(|manifest| manifest.defaults).max().unwrap_or(0)
 }
 
@@ -80,7 +81,7 @@ mod tests {
     use super::*;
     use crate::host::facts::FileFact;
 
-    const RELEASED: &[u8] = br#"{"postgresql":{"parameters":{"log_line_prefix":"%p %u@%d %h ","tcp_user_timeout":"10s",
+    const RELEASED: &[u8] = br#"{"failsafe_mode":true,"postgresql":{"parameters":{"log_line_prefix":"%p %u@%d %h ","tcp_user_timeout":"10s",
         "wal_receiver_timeout":"5s","wal_sender_timeout":"30s","work_mem":"7MB"}}}"#;
 
     fn cluster(parameters: &str) -> Cluster {
@@ -113,10 +114,11 @@ mod tests {
     }
 
     #[test]
-    fn the_migration_happens_once_and_only_if_the_settings_can_be_read() {
-        assert_eq!(revision(&host("", Some(RELEASED))), REVISION);
-        assert_eq!(revision(&host("", None)), 0);
-        assert_eq!(revision(&BTreeMap::from([("a".to_owned(), Facts::default())])), REVISION);
+    fn the_migration_happens_once_and_is_recorded_afterwards() {
+        assert_eq!(revision(&cluster(""), &host("", Some(RELEASED))), 0, "the run may be interrupted");
+        assert_eq!(revision(&cluster(""), &host("", Some(br#"{"failsafe_mode":true}"#))), REVISION);
+        assert_eq!(revision(&cluster(""), &host("", None)), 0);
+        assert_eq!(revision(&cluster(""), &BTreeMap::from([("a".to_owned(), Facts::default())])), REVISION);
         assert_eq!(changes(&cluster(""), &host(r#","defaults":1"#, Some(RELEASED))), []);
     }
 }

@@ -14,7 +14,7 @@ const KEY: &str = "failsafe_mode";
 const SINCE: u32 = 3;
 
 /// Enables failsafe mode if no value is stored, or if the cluster's `revision` of the defaults is an earlier one.
-pub(crate) fn change(cluster: &Cluster, config: &ClusterConfig, revision: u32) -> Option<SettingChange> {
+pub(super) fn change(cluster: &Cluster, config: &ClusterConfig, revision: u32) -> Option<SettingChange> {
     let stored = config.raw().get(KEY);
     let is_former = stored.is_none() || (revision < SINCE && !config.settings().failsafe_mode);
     (cluster.failsafe.is_none() && is_former).then(|| SettingChange {

@@ -2,7 +2,7 @@
 
 mod changes;
 pub(crate) mod defaults;
-pub(crate) mod failsafe;
+mod failsafe;
 pub(crate) mod strict;
 
 pub use changes::{SettingChange, changes};

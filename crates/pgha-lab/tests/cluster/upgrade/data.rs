@@ -51,7 +51,7 @@ pub(crate) fn rows_and_settings(site: &Site<'_>) -> Result<String> {
     let found = cluster.write(timeouts)?;
     ensure!(found == ["0", "1min", "1min"].map(|value| [Some(value.to_owned())]), "{timeouts}: {found:?}");
     let settings = cluster.host("db1")?.run("pghactl config show")?;
-    for setting in ["failsafe_mode: true", "synchronous_mode_strict: true"] {
+    for setting in [r#""failsafe_mode": true"#, r#""synchronous_mode_strict": true"#] {
         ensure!(settings.contains(setting), "no `{setting}` in\n{settings}");
     }
     Ok("on every member".to_owned())

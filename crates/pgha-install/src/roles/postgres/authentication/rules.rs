@@ -9,8 +9,8 @@ use pgha_core::config::{REWIND_USER, SUPERUSER};
 use pgha_core::postgres::hba::{fields, option};
 
 use super::ldap::{self, BIND_FILE};
+use crate::inventory::Role;
 use crate::inventory::model::Cluster;
-use crate::inventory::{Authentication, Role};
 use crate::roles::blueprint::Blueprint;
 use crate::roles::postgres::names::AGENT_COMMON_NAME;
 
@@ -26,11 +26,10 @@ pub(in crate::roles::postgres) fn complete(blueprint: &Blueprint, line: &str, me
     guard.into_iter().chain([own]).collect()
 }
 
-/// The roles that a rule must not admit. Earlier releases had no such lines, so an inventory without the new keys gets none.
+/// The roles that a rule must not admit.
 pub(super) fn rejected(blueprint: &Blueprint, line: &str, method: &str) -> BTreeSet<String> {
     let (cluster, mut roles) = (&blueprint.cluster, BTreeSet::new());
-    let is_managed = cluster.authentication != Authentication::default() || ldap::password(blueprint).is_some();
-    if is_managed && (method == "ldap" || is_by_certificate(line, method)) {
+    if method == "ldap" || is_by_certificate(line, method) {
         roles.extend([SUPERUSER, blueprint.secrets.replication_user(), REWIND_USER].map(str::to_owned));
     }
     if cluster.authentication.client_ca.is_some() && is_by_certificate(line, method) {

@@ -169,7 +169,7 @@ fn certificate_rules_admit_neither_own_roles_nor_own_certificates() {
             "hostssl all ada all cert"
         ]
     );
-    assert_eq!(rules(&node.blueprint(hba)).len(), 2, "an inventory of an earlier release");
+    assert_eq!(rules(&node.blueprint(hba)).len(), 3, "without client_ca, too");
     assert!(node.findings(hba).1.contains("set postgres.client_ca"));
 }
 
