@@ -134,7 +134,7 @@ findings! {
     /// Archive.
     ArchiveConflict { files: String, directory: String } = "archive_conflict", "the archive already contained {files} with different content, so recovery across that WAL is unsafe; this member's version is saved in {directory}, and archiving continues", "make sure that no other server writes to the archive, run `pghactl switchover` to start a new timeline, take a full backup, and then remove that directory (docs/guides/troubleshooting.md, \"WAL archiving fails\")";
     /// Archive.
-    ArchivingFails { why: String, last: String } = "archiving_fails", "WAL archiving fails, and pg_wal grows until the disk is full: {why}; last success: {last}", "check the archive hosts, their disks and the network; a repository that is unreachable is skipped if another works, but one that is full is not; do not delete files in pg_wal (docs/guides/troubleshooting.md, \"WAL archiving fails\")";
+    ArchivingFails { why: String, last: String } = "archiving_fails", "WAL archiving fails, and pg_wal grows until the disk is full: {why}; last success: {last}", "check the archive hosts, their disks and the network; a repository that is unreachable or full is skipped if another works; do not delete files in pg_wal (docs/guides/troubleshooting.md, \"WAL archiving fails\")";
     /// Archive.
     ArchiveSuspended = "archive_suspended", "WAL archiving is suspended because the archive belongs to another major version, so pg_wal grows", "unless `pgha-install upgrade --major` is still running, run it again; add --back after a revert";
     /// Major upgrade.
