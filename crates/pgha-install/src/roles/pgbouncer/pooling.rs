@@ -112,10 +112,11 @@ pub(in crate::roles) fn left_for_later(blueprint: &Blueprint, all: &BTreeMap<Str
 }
 
 /// The clause that limits the lookup function itself. The clients of an affected build can reach the connection that calls it, so
-/// it must know no verifier but theirs. Both sites share the function.
+/// it must know no verifier but theirs. Without facts, the inventory's list counts. Both sites share the function.
 pub(super) fn lookup_condition(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> String {
     let exposed = balancers(cluster, all).find(|(it, _)| !it.is_fixed && !it.is_session).and_then(|(it, _)| it.roles);
-    let Some(mut roles) = exposed else { return String::new() };
+    let listed = || cluster.pooler.as_ref().filter(|_| all.is_empty())?.roles.clone();
+    let Some(mut roles) = exposed.or_else(listed) else { return String::new() };
     if let Some((other, pooler)) = cluster.other_site().and_then(|site| Some((site, site.pooler.as_ref()?))) {
         roles.extend(pooler.roles.clone().unwrap_or_else(|| declared_roles(other)));
     }
