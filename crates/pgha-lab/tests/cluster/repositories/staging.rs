@@ -85,7 +85,7 @@ fn fill(cluster: &Cluster<'_>) -> Result<String> {
     for statement in [
         "CREATE TABLE customers AS SELECT n || '@example.com' AS email FROM generate_series(1, 1000) n",
         "CREATE ROLE analyst LOGIN PASSWORD 'production'",
-        "CREATE FOREIGN DATA WRAPPER remote; CREATE SERVER billing FOREIGN DATA WRAPPER remote",
+        "CREATE FOREIGN DATA WRAPPER remote; CREATE SERVER billing FOREIGN DATA WRAPPER remote OPTIONS (host 'production')",
         "CREATE SUBSCRIPTION orders CONNECTION 'host=/publisher' PUBLICATION orders WITH (connect = false)",
         "ALTER SUBSCRIPTION orders ENABLE",
     ] {
