@@ -37,7 +37,7 @@ pub(crate) async fn run(context: &Context, names: &[String]) -> Result<Outcome, 
             }
             facts = stages::gather(hosts).await?;
         }
-        Ok(stages::finish(hosts, changes))
+        Ok(stages::finish(hosts, &facts, changes))
     });
     Box::pin(run).await
 }

@@ -57,7 +57,11 @@ async fn run_passes(
             }
             facts = stages::gather(hosts).await?;
         }
-        Ok(if has_summary { stages::finish(hosts, changes) } else { stages::finish_without_summary(hosts, changes) })
+        Ok(if has_summary {
+            stages::finish(hosts, &facts, changes)
+        } else {
+            stages::finish_without_summary(hosts, changes)
+        })
     });
     Box::pin(run).await
 }

@@ -37,7 +37,7 @@ pub(crate) async fn restart_or_reboot(
         stages::show_plan(hosts, &facts, &mut plan).await?;
         Confirmation::new(&confirm).require(hosts, &facts, &plan)?;
         restart_hosts(&stages::begin_apply(hosts, &facts, &plan).await?, schedule, &store).await?;
-        Ok(stages::finish(hosts, plan.changes()))
+        Ok(stages::finish(hosts, &facts, plan.changes()))
     });
     Box::pin(run).await
 }

@@ -1,5 +1,7 @@
 //! Verifies that the write ports of a site's reachable balancers lead to a primary.
 
+use std::collections::BTreeMap;
+
 use futures_util::future::join_all;
 
 use super::agents::{Agents, SiteHosts};
@@ -24,7 +26,8 @@ pub(super) async fn verify(agents: &Agents<'_>) -> Vec<Event> {
         let text = format!("{}: no test login through HAProxy, which `{rule}` may refuse", cluster.name);
         return vec![Event::Remark { text }];
     }
-    let pooler = cluster.pooler.as_ref().filter(|_| pgbouncer::hba::obstacle(cluster, database).is_none());
+    let pooler =
+        cluster.pooler.as_ref().filter(|_| pgbouncer::hba::obstacle(cluster, &BTreeMap::new(), database).is_none());
     let ports = [Some(cluster.haproxy.port), pooler.map(|pooler| pooler.port)];
     let balancers = remotes.iter().map(|remote| remote.host).filter(|host| host.is_balancer());
     let targets = balancers.flat_map(|host| ports.into_iter().flatten().map(move |port| (host, port)));

@@ -1,15 +1,18 @@
 //! Ends a successful run with its summary and the connection details.
 
+use std::collections::BTreeMap;
+
 use super::hosts::Hosts;
 use crate::credentials::secrets::written_key;
 use crate::engine::outcome::Outcome;
+use crate::host::facts::Facts;
 use crate::roles::connection_strings::{ConnectionStrings, example_database, uri_component};
 use crate::roles::{Blueprint, registry};
 
 /// Reports the end of a run that has made `changes` in all its passes.
-pub(crate) fn finish(hosts: &Hosts<'_>, changes: usize) -> Outcome {
+pub(crate) fn finish(hosts: &Hosts<'_>, facts: &BTreeMap<String, Facts>, changes: usize) -> Outcome {
     let outcome = finish_without_summary(hosts, changes);
-    hosts.report_finished(changes, next_steps(hosts.blueprint));
+    hosts.report_finished(changes, next_steps(hosts.blueprint, facts));
     outcome
 }
 
@@ -24,7 +27,7 @@ pub(crate) fn finish_without_summary(hosts: &Hosts<'_>, changes: usize) -> Outco
 }
 
 /// How to connect to the cluster and inspect it.
-fn next_steps(blueprint: &Blueprint) -> Vec<String> {
+fn next_steps(blueprint: &Blueprint, facts: &BTreeMap<String, Facts>) -> Vec<String> {
     let cluster = &blueprint.cluster;
     if cluster.hosts.is_empty() {
         return Vec::new();
@@ -41,7 +44,7 @@ fn next_steps(blueprint: &Blueprint) -> Vec<String> {
             lines.push(("Password", format!("{} in {file}", written_key(&database.owner))));
         }
     }
-    lines.extend(roles.iter().flat_map(|role| role.reporting().next_steps(blueprint)));
+    lines.extend(roles.iter().flat_map(|role| role.reporting().next_steps(blueprint, facts)));
     let lines = lines.into_iter().map(|(label, text)| format!("  {label:12} {text}"));
     [String::new()].into_iter().chain(lines).collect()
 }

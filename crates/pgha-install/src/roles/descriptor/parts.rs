@@ -133,7 +133,7 @@ pub trait Reporting {
     }
 
     /// Labelled addresses and commands to show after an installation.
-    fn next_steps(&self, _blueprint: &Blueprint) -> Vec<(&'static str, String)> {
+    fn next_steps(&self, _blueprint: &Blueprint, _all: &BTreeMap<String, Facts>) -> Vec<(&'static str, String)> {
         Vec::new()
     }
 }

@@ -1,5 +1,7 @@
 //! What the role `haproxy` declares to the rest of the installer.
 
+use std::collections::BTreeMap;
+
 use super::config::read_secrets;
 use super::names::{CERTIFICATE, CERTIFICATE_FILE, CONFIG, PACKAGE, UNIT};
 use super::resources;
@@ -127,7 +129,7 @@ impl Removal for Haproxy {
 }
 
 impl Reporting for Haproxy {
-    fn next_steps(&self, blueprint: &Blueprint) -> Vec<(&'static str, String)> {
+    fn next_steps(&self, blueprint: &Blueprint, _all: &BTreeMap<String, Facts>) -> Vec<(&'static str, String)> {
         let cluster = &blueprint.cluster;
         let Some(balancer) = cluster.with(Role::Haproxy).next() else { return Vec::new() };
         let scheme = if cluster.haproxy.stats_tls { "https" } else { "http" };

@@ -133,7 +133,7 @@ impl Restarts for Pgbouncer {
 }
 
 impl Reporting for Pgbouncer {
-    fn next_steps(&self, blueprint: &Blueprint) -> Vec<(&'static str, String)> {
+    fn next_steps(&self, blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Vec<(&'static str, String)> {
         let cluster = &blueprint.cluster;
         let Some((pooler, strings)) = cluster.pooler.as_ref().zip(ConnectionStrings::of(blueprint)) else {
             return Vec::new();

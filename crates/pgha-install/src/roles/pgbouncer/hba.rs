@@ -3,7 +3,7 @@
 //! PgBouncer understands only a part of `pg_hba.conf` and skips the lines that it cannot parse. Each rule is therefore
 //! translated, and never into one that admits more.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use pgha_core::config::Pooler;
 use pgha_core::postgres::hba::Token;
@@ -133,7 +133,7 @@ pub(super) fn limits(addresses: Addresses<'_>) -> Limits {
 }
 
 /// The first of the operator's rules that may keep the owner of `database` from logging in to the pooler from a member.
-pub(crate) fn obstacle(cluster: &Cluster, database: &Database) -> Option<String> {
+pub(crate) fn obstacle(cluster: &Cluster, all: &BTreeMap<String, Facts>, database: &Database) -> Option<String> {
     let addresses = Addresses { cluster, all };
     let obstructs = |rule: &Rule| {
         let networks = addresses.matched_by(&rule.address);

@@ -257,7 +257,7 @@ impl Reporting for Postgres {
         )]
     }
 
-    fn next_steps(&self, blueprint: &Blueprint) -> Vec<(&'static str, String)> {
+    fn next_steps(&self, blueprint: &Blueprint, _all: &BTreeMap<String, Facts>) -> Vec<(&'static str, String)> {
         let Some(member) = blueprint.cluster.with(Role::Postgres).next() else { return Vec::new() };
         let login = format!("ssh {}@{}", member.ssh.user, member.address);
         vec![
