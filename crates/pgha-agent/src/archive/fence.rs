@@ -4,7 +4,7 @@
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
@@ -28,6 +28,9 @@ const OWNER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long an answer of the S3 repository counts. A successor takes longer to install its hosts and to restore.
 pub(crate) const VALIDITY: Millis = Millis::from_secs(30);
+
+/// pgBackRest's `ArchiveMismatchError`, `LockAcquireError` and `ArchiveTimeoutError`: it has not compared the file with the repositories.
+const NOT_COMPARED: [i32; 3] = [44, 50, 82];
 
 /// The arguments of `pgha-agent archive push`.
 #[derive(Debug, clap::Args)]
@@ -79,19 +82,37 @@ pub(crate) fn push(push: &Push) -> anyhow::Result<()> {
     // A repository may have gone down since the last answer.
     ask()?;
     let mut status = run()?;
-    // WAL that conflicts with one repository must not enter another.
-    if !status.success() && status.code() != Some(ARCHIVE_DUPLICATE_ERROR) {
-        for number in suspects(pgbackrest)? {
-            usable.set_rejecting(Some(number)).context("cannot skip a repository")?;
-            ask()?;
-            status = run()?;
-            if status.success() {
-                break;
-            }
-        }
+    if may_be_rejection(status) {
+        let skip = |number| usable.set_rejecting(number).context("cannot skip a repository").and_then(|()| ask());
+        status = run_without_each(suspects(pgbackrest)?, skip, run)?.unwrap_or(status);
     }
     // PostgreSQL's log ends with pgBackRest's error, which the finding quotes.
     std::process::exit(status.code().unwrap_or(1))
+}
+
+/// Whether a repository may be left out after this result. WAL that conflicts with one repository must not enter another.
+fn may_be_rejection(status: ExitStatus) -> bool {
+    status.code().is_some_and(|code| ![0, ARCHIVE_DUPLICATE_ERROR].contains(&code) && !NOT_COMPARED.contains(&code))
+}
+
+/// Skips one suspect after the other until the push succeeds or meets a conflict. Returns the last result.
+fn run_without_each(
+    suspects: Vec<u32>,
+    skip: impl Fn(Option<u32>) -> anyhow::Result<()>,
+    run: impl Fn() -> anyhow::Result<ExitStatus>,
+) -> anyhow::Result<Option<ExitStatus>> {
+    let mut last = None;
+    for number in suspects {
+        skip(Some(number))?;
+        let status = *last.insert(run()?);
+        if status.code() == Some(ARCHIVE_DUPLICATE_ERROR) {
+            skip(None)?;
+        }
+        if !may_be_rejection(status) {
+            break;
+        }
+    }
+    Ok(last)
 }
 
 /// The repositories that respond, if there are several. Every push fails while pgBackRest's asynchronous process is still busy with
@@ -151,4 +172,28 @@ pub(crate) fn is_confirmed(run_dir: &Path) -> bool {
 /// It does not outlast a boot.
 fn confirmation(run_dir: &Path) -> PathBuf {
     run_dir.join("repository-confirmed")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+    use std::os::unix::process::ExitStatusExt as _;
+
+    use super::*;
+
+    #[test]
+    fn a_full_repository_is_skipped_but_not_one_with_conflicting_wal() {
+        let exit = |code: i32| ExitStatus::from_raw(code << 8);
+        assert_eq!([0, 45, 82, 104].map(|code| may_be_rejection(exit(code))), [false, false, false, true]);
+        for (of_first, expected) in [(104, (0, Some(1))), (45, (45, None)), (82, (82, Some(2)))] {
+            let skipped = Cell::new(None);
+            let skip = |number| {
+                skipped.set(number);
+                Ok(())
+            };
+            let run = || Ok(exit(if skipped.get() == Some(1) { 0 } else { of_first }));
+            let status = run_without_each(vec![2, 1], skip, run).unwrap().unwrap();
+            assert_eq!((status.code().unwrap(), skipped.get()), expected);
+        }
+    }
 }
