@@ -45,7 +45,7 @@ pub(crate) fn for_copy(config: &Config) -> [(&'static str, OsString); 3] {
 }
 
 /// Empty without pgBackRest, which every clone has.
-fn isolation_file(config: &Config) -> PathBuf {
+pub(crate) fn isolation_file(config: &Config) -> PathBuf {
     match &config.archive {
         Some(Archive::Pgbackrest { config, .. }) => config.with_file_name(ISOLATION_FILE_NAME),
         _ => PathBuf::new(),

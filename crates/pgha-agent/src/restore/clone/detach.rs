@@ -6,9 +6,11 @@ use std::fs::{self, File};
 use anyhow::{Context as _, ensure};
 use pgha_core::config::Config;
 use pgha_core::restore::CloneRequest;
+use pgha_preload::environment::{PARAMETER, REVISION};
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 use tokio::process::Command;
 
+use crate::postgres::process::library;
 use crate::restore::layout;
 
 /// A connection limit of -2 marks a database whose `DROP DATABASE` was interrupted.
@@ -22,6 +24,9 @@ const OPTIONS: &str = "-c statement_timeout=0 -c default_transaction_read_only=o
 
 /// For the promoted, running copy. Returns sentences for the operator, one per line.
 pub(super) async fn run(config: &Config, request: &CloneRequest) -> anyhow::Result<String> {
+    if library::isolation_file(config).exists() {
+        require_library(config).await?;
+    }
     let mut sql = include_str!("detach_cluster.sql").to_owned();
     for (role, verifier) in &request.verifiers {
         let (role, verifier) = (escape_literal(role), escape_literal(verifier));
@@ -47,6 +52,18 @@ pub(super) async fn run(config: &Config, request: &CloneRequest) -> anyhow::Resu
         psql(config, database, &script).await.with_context(|| format!("clone.sql.{database} failed"))?;
     }
     Ok(notes)
+}
+
+/// PostgreSQL also starts without it.
+async fn require_library(config: &Config) -> anyhow::Result<()> {
+    let query = format!("SELECT current_setting('{}', true);", PARAMETER.to_string_lossy());
+    ensure!(
+        as_system(config, "postgres", &query).await?.trim() == REVISION.to_string_lossy(),
+        "the copy has not loaded the current {}, which keeps a clone off the network: check that its file system has room and \
+         is not mounted noexec",
+        library::file(config).display()
+    );
+    Ok(())
 }
 
 async fn allow_connections(config: &Config, database: &str, allows: bool) -> anyhow::Result<()> {

@@ -25,7 +25,7 @@ struct Server {
 }
 
 impl Server {
-    async fn start() -> Self {
+    async fn start(has_library: bool) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let text = format!(
             "cluster = 'main'\nname = 'db1'\n[zookeeper]\nhosts = ['a:1']\n[rest]\nadvertise = 'a:1'\n\
@@ -54,7 +54,7 @@ impl Server {
             program("initdb", &[]).args(["--no-sync", "--auth=trust", "--locale=C", "-U", "postgres"]).status();
         assert!(created.unwrap().success(), "this test needs the package postgresql-15");
         let environment = environment.map(|(name, value)| format!("{name}={}", value.display()).into());
-        let mut postgres = program("postgres", &environment);
+        let mut postgres = program("postgres", if has_library { &environment } else { &[] });
         postgres.args(["-F", "--listen_addresses=", "-p", &config.postgres.port.to_string(), "-k"]).arg(&root);
         let postmaster = postgres.stderr(File::create(root.join("postgres.log")).unwrap()).spawn().unwrap();
         let (started, begun) = (Self { config, postmaster, dir }, Instant::now());
@@ -75,7 +75,7 @@ impl Drop for Server {
 
 #[tokio::test]
 async fn no_session_of_a_clone_and_none_of_its_programs_can_use_the_network() {
-    let (server, production) = (Server::start().await, TcpListener::bind("127.0.0.1:0").unwrap());
+    let (server, production) = (Server::start(true).await, TcpListener::bind("127.0.0.1:0").unwrap());
     production.set_nonblocking(true).unwrap();
     let port = production.local_addr().unwrap().port();
     let sql = async |sql: &str| as_system(&server.config, "postgres", sql).await.map_err(|error| format!("{error:#}"));
@@ -93,9 +93,26 @@ async fn no_session_of_a_clone_and_none_of_its_programs_can_use_the_network() {
     sql("COPY (SELECT WHERE false) TO PROGRAM 'true'").await.unwrap();
 }
 
+fn request(sql: BTreeMap<String, String>) -> CloneRequest {
+    let (config, stanza) = ("unused".into(), "main".to_owned());
+    CloneRequest { config, stanza, target: Target::Latest, verifiers: BTreeMap::new(), sql }
+}
+
+#[tokio::test]
+async fn a_clone_that_must_be_isolated_runs_no_script_without_the_library() {
+    for has_library in [false, true] {
+        let server = Server::start(has_library).await;
+        File::create(server.dir.path().join(ISOLATION_FILE_NAME)).unwrap();
+        let script = BTreeMap::from([("postgres".to_owned(), "CREATE TABLE public.ran ()".to_owned())]);
+        let result = detach::run(&server.config, &request(script)).await;
+        assert_eq!(result.is_ok(), has_library, "{result:?}");
+        assert_eq!(as_system(&server.config, "postgres", "TABLE public.ran").await.is_ok(), has_library);
+    }
+}
+
 #[tokio::test]
 async fn no_database_of_a_clone_can_write_to_production() {
-    let server = Server::start().await;
+    let server = Server::start(true).await;
     let config = &server.config;
     let sql = async |database: &str, sql: &str| as_system(config, database, &format!("RESET search_path; {sql}")).await;
     let writes = ["INSERT INTO orders VALUES (1)", "TABLE linked", "TABLE named"];
@@ -109,13 +126,7 @@ async fn no_database_of_a_clone_can_write_to_production() {
     // A script can give a server its new options with `SET`.
     let script = "ALTER SERVER billing OPTIONS (SET host '/staging');
                   ALTER USER MAPPING FOR PUBLIC SERVER billing OPTIONS (SET password 'staging')";
-    let request = CloneRequest {
-        config: "unused".into(),
-        stanza: "main".to_owned(),
-        target: Target::Latest,
-        verifiers: BTreeMap::new(),
-        sql: BTreeMap::from([("open".to_owned(), script.to_owned())]),
-    };
+    let request = request(BTreeMap::from([("open".to_owned(), script.to_owned())]));
     let notes = detach::run(config, &request).await.unwrap();
     assert!(notes.contains("foreign server billing in closed") && notes.contains("dblink in open"), "{notes}");
     assert!(sql("closed", "SELECT").await.is_err(), "it now accepts connections");
