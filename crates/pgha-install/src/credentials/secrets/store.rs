@@ -135,7 +135,7 @@ impl Secrets {
     }
 
     fn confirm(&self, key: String) -> Result<(), SecretsError> {
-        if !self.tentative.keys().remove(&key) {
+        if !self.tentative.keys().contains(&key) {
             return Ok(());
         }
         // The file may list pending passwords that `values` does not.
@@ -144,8 +144,9 @@ impl Secrets {
         missing.retain(|other| *other != key);
         unknown::set(&mut stored, &missing);
         let value = self.get(&key).to_owned();
-        stored.insert(key, value);
+        stored.insert(key.clone(), value);
         file::write(&self.path, &stored)?;
+        self.tentative.keys().remove(&key);
         self.other_site.as_ref().map_or(Ok(()), |other| other.export(&stored))
     }
 

@@ -75,3 +75,17 @@ fn garbage_is_not_quoted() {
     let error = Secrets::load(&inventory, &cluster()).unwrap_err().to_string();
     assert!(!error.contains("hunter2"), "{error}");
 }
+
+#[test]
+fn a_secret_is_not_confirmed_until_it_is_in_the_file() {
+    let directory = tempfile::tempdir().unwrap();
+    let text = "hosts = [{ name = 'a', roles = ['postgres', 'zookeeper', 'archive'] }]\nroles = [{ name = 'api' }]";
+    let (path, cluster) = (directory.path().join("t.toml"), inventory::parse("t", text).unwrap());
+    let (secrets, obstacle) = (Secrets::load(&path, &cluster).unwrap(), directory.path().join(".gitignore"));
+    std::fs::create_dir(&obstacle).unwrap();
+    assert!(secrets.confirm_password("api").is_err());
+    assert!(secrets.confirm_password("api").is_err() && !secrets.knows_password("api"));
+    std::fs::remove_dir(&obstacle).unwrap();
+    secrets.confirm_password("api").unwrap();
+    assert!(std::fs::read_to_string(secrets.path()).unwrap().contains(secrets.role_password("api")));
+}
