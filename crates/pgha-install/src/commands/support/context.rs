@@ -92,7 +92,7 @@ impl Context {
         let trust = self.trust(&blueprint.cluster)?;
         let hosts = blueprint.cluster.hosts.iter().chain(&blueprint.leaving.hosts);
         let reporter = self.begin_run(&hosts.map(|host| host.name.to_string()).collect::<Vec<_>>())?;
-        self.ignore_named_secrets(&blueprint.cluster)?;
+        self.ignore_named_secrets(&blueprint.cluster);
         let (keyring, options) = (self.keyring()?, self.run_options());
         let outcome = match stages::connect(blueprint, options, &reporter, &trust, keyring).await {
             Ok(hosts) => {
@@ -204,15 +204,18 @@ impl Context {
     }
 
     /// Keeps the password files and SSH keys that the operator has named out of git.
-    fn ignore_named_secrets(&self, cluster: &Cluster) -> Result<(), CommandError> {
+    fn ignore_named_secrets(&self, cluster: &Cluster) {
         if self.options.read_only {
-            return Ok(());
+            return;
         }
         let sources = cluster.adopt.iter().flat_map(|adoption| &adoption.hosts).map(|source| &source.host);
         let keys = cluster.hosts.iter().chain(sources).map(|host| host.ssh.key.as_deref());
         let source = cluster.external_source().and_then(|source| source.password_file.as_deref());
         let files = keys.chain([source, self.options.sudo_password_file.as_deref()]).flatten();
-        gitignore::named_by(&self.options.inventory, files).map_err(CommandError::failed)
+        // The run does not create these files, and a read-only checkout must not prevent a recovery.
+        if let Err(error) = gitignore::named_by(&self.options.inventory, files) {
+            self.remark(format!("{error}; keep SSH keys and password files out of git yourself"));
+        }
     }
 
     fn report_start(&self, reporter: &Reporter) {
