@@ -10,7 +10,7 @@ use pgha_core::config::{Pooler, REPLICATION_USER, REWIND_USER};
 use postgres_protocol::escape::escape_literal;
 use serde::Serialize;
 
-use super::pooling::lookup_condition;
+use super::pooling::{keeps_lookup, lookup_condition};
 use super::version::all_modern;
 use crate::credentials::secrets::{POOLER_AUTH, Secrets};
 use crate::host::content::Content;
@@ -85,7 +85,9 @@ pub(crate) fn changes(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> V
         lacking.extend(primary.pooler_lookup.keys().filter(|name| *name != "postgres").cloned());
     }
     let wanted = Content::new(body(&blueprint.cluster, all).into_bytes());
-    lacking.retain(|name| primary.pooler_lookup.get(name).is_none_or(|sum| sum != wanted.sum()));
+    let keeps = keeps_lookup(&blueprint.cluster, all);
+    let is_current = |sum: &String| sum == wanted.sum() || (keeps && !sum.is_empty());
+    lacking.retain(|name| !primary.pooler_lookup.get(name).is_some_and(is_current));
     let previous = primary.roles.iter().filter(|other| is_login_role(other) && **other != role);
     let create = (!primary.roles.contains(&role)).then(|| LookupChange::CreateRole(role.clone()));
     let function = (!lacking.is_empty()).then_some(LookupChange::CreateFunction(lacking));
@@ -159,15 +161,19 @@ pub(super) fn body(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> String {
     )
 }
 
-/// Creates or replaces the function in the current database.
+/// Creates the function in the current database, or replaces it unless [`keeps_lookup`].
 pub(crate) fn create_function(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> String {
-    let body = body(cluster, all);
+    let (body, keeps) = (body(cluster, all), keeps_lookup(cluster, all));
     format!(
         "BEGIN;
 SET LOCAL allow_system_table_mods = on;
 CREATE SCHEMA IF NOT EXISTS {SCHEMA};
+SELECT {keeps} AND to_regprocedure('{FUNCTION}(text)') IS NOT NULL AS stays \\gset
+\\if :stays
+\\else
 CREATE OR REPLACE FUNCTION {FUNCTION}(login text) RETURNS TABLE (username text, verifier text)
 LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $${body}$$;
+\\endif
 REVOKE ALL ON FUNCTION {FUNCTION}(text) FROM PUBLIC;
 GRANT USAGE ON SCHEMA {SCHEMA} TO {POOLER_ROLE};
 GRANT EXECUTE ON FUNCTION {FUNCTION}(text) TO {POOLER_ROLE};

@@ -111,16 +111,37 @@ pub(in crate::roles) fn left_for_later(blueprint: &Blueprint, all: &BTreeMap<Str
     })
 }
 
-/// The clause that limits the lookup function itself. The clients of an affected build can reach the connection that calls it, so
-/// it must know no verifier but theirs. Without facts, the inventory's list counts. Both sites share the function.
-pub(super) fn lookup_condition(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> String {
+/// The roles to which the lookup function itself is limited. The clients of an affected build can reach the connection that calls
+/// it, so it must know no verifier but theirs. Without facts, the inventory's list counts. Both sites share the function.
+fn lookup_roles(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Option<BTreeSet<String>> {
     let exposed = balancers(cluster, all).find(|(it, _)| !it.is_fixed && !it.is_session).and_then(|(it, _)| it.roles);
-    let listed = || cluster.pooler.as_ref().filter(|_| all.is_empty())?.roles.clone();
-    let Some(mut roles) = exposed.or_else(listed) else { return String::new() };
+    let mut roles = exposed.or_else(|| cluster.pooler.as_ref().filter(|_| all.is_empty())?.roles.clone())?;
     if let Some((other, pooler)) = cluster.other_site().and_then(|site| Some((site, site.pooler.as_ref()?))) {
         roles.extend(pooler.roles.clone().unwrap_or_else(|| declared_roles(other)));
     }
-    format!(" AND rolname IN ({})", literals(&roles))
+    Some(roles)
+}
+
+pub(super) fn lookup_condition(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> String {
+    lookup_roles(cluster, all).map(|roles| format!(" AND rolname IN ({})", literals(&roles))).unwrap_or_default()
+}
+
+/// Whether an existing lookup function stays, because an unreachable balancer may depend on its limit.
+pub(super) fn keeps_lookup(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> bool {
+    lookup_roles(cluster, all).is_none() && cluster.with(Role::Haproxy).any(|it| !all.contains_key(it.name.as_str()))
+}
+
+/// Names the roles that this site's limit keeps from the other site's pooler, which has no list.
+pub(super) fn excluded_at_other_site(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Option<String> {
+    let is_open = cluster.other_site()?.pooler.as_ref()?.roles.is_none();
+    let excluded = &existing_roles(cluster, all)? - &lookup_roles(cluster, all)?;
+    (is_open && !excluded.is_empty() && all.values().any(Facts::is_primary)).then(|| {
+        format!(
+            "{} cannot log in on the other site's pooled ports either, because both sites share the password lookup. To \
+             admit a role there, list it in that site's pooler.roles, and apply both inventories",
+            list(&excluded)
+        )
+    })
 }
 
 /// The inventory's one application, unless the pooler may have served other roles so far.

@@ -6,7 +6,7 @@ use pgha_core::config::Config;
 
 use super::lookup::{self, LookupChange, login_role};
 use super::names::{CA_FILE, HBA_FILE, Instance, PACKAGE, WRITE_UNIT};
-use super::pooling::{CVE, Pooling, left_for_later};
+use super::pooling::{CVE, Pooling, excluded_at_other_site, left_for_later};
 use super::{hba, preflight};
 use crate::credentials::pki::Pki;
 use crate::credentials::secrets::{Renewal, Secrets};
@@ -15,7 +15,7 @@ use crate::host::facts::{Facts, FileFact, UnitFact};
 use crate::host::operation::Operation;
 use crate::host::test_server::Postgres;
 use crate::inventory::backups::CaFile;
-use crate::inventory::model::{Cluster, Leaving};
+use crate::inventory::model::{Cluster, Leaving, Pairing};
 use crate::inventory::{self, Source};
 use crate::resource::{Danger, Preceding};
 use crate::roles::addresses::Addresses;
@@ -461,7 +461,14 @@ fn the_lookup_connection_of_an_affected_build_knows_only_the_pooled_role() {
     server.sql("postgres", &lookup::create_roles(&blueprint.secrets));
     let known =
         format!("SET ROLE {role}; SELECT username FROM unnest('{{app,other}}'::text[]) it, {}(it)", lookup::FUNCTION);
-    for (mut all, expected) in [(facts(DEBIAN_13), "app\nother\n"), (without_backport(DEBIAN_13), "app\n")] {
+    let mut one_unreachable = facts(DEBIAN_13);
+    one_unreachable.remove("lb2");
+    for (mut all, planned, expected) in [
+        (one_unreachable.clone(), 1, "app\nother\n"),
+        (without_backport(DEBIAN_13), 1, "app\n"),
+        (one_unreachable, 0, "app\n"),
+        (facts(DEBIAN_13), 1, "app\nother\n"),
+    ] {
         let mut changes = || {
             let primary = all.get_mut("db").unwrap();
             (primary.agent, primary.roles) = ([("primary".to_owned(), 200)].into(), [role.clone()].into());
@@ -471,9 +478,21 @@ fn the_lookup_connection_of_an_affected_build_knows_only_the_pooled_role() {
             server.sql("postgres", &lookup::create_function(&blueprint.cluster, &all));
             changes
         };
-        assert_eq!([changes(), changes()], [1, 0]);
+        assert_eq!([changes(), changes()], [planned, 0]);
         assert_eq!(server.sql("postgres", &known), expected);
     }
+}
+
+#[test]
+fn the_roles_that_a_limit_keeps_from_the_other_site_are_named() {
+    let keys = "[pooler]\nroles = ['app']";
+    let all = running(keys, &without_backport(DEBIAN_13), &["app", "by_hand"]);
+    let excluded = |other: &str| {
+        let pairing = Pairing { own: "a".into(), other: "b".into(), cluster: Ok(Box::new(cluster(other))) };
+        excluded_at_other_site(&Cluster { pairing: Some(pairing), ..cluster(keys) }, &all)
+    };
+    assert!(excluded("[pooler]").unwrap().starts_with("by_hand cannot log in on the other site's"));
+    assert_eq!([excluded(keys), excluded("")], [None, None]);
 }
 
 #[test]
