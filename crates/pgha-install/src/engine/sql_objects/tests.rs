@@ -99,7 +99,7 @@ impl Operator<'_> {
 async fn with_operator(test: impl AsyncFnOnce(&Operator<'_>)) {
     let hosts = cluster("").hosts;
     let remote = Remote { host: &hosts[0], session: Box::pin(test_server::connect()).await };
-    let logging = "printf '%s\\n' log_statement=all session_preload_libraries=auto_explain \
+    let logging = "printf '%s\\n' wal_level=logical log_statement=all session_preload_libraries=auto_explain \
                    auto_explain.log_min_duration=0 >>data/postgresql.conf";
     Box::pin(test(&Operator { server: Postgres::configured(5432, logging), remote })).await;
 }
@@ -180,10 +180,28 @@ async fn a_role_logs_in_only_where_the_inventory_or_a_grant_admits_it() {
             WHERE datallowconn AND rolcanlogin AND NOT rolsuper
                 AND has_database_privilege(r.oid, d.oid, 'CONNECT') GROUP BY 1 ORDER BY 1";
         it.apply(keys).await;
-        let expected = "crm|crm dump monitor\npostgres|dump monitor\nshop|api app by_hand dump migrator\nundeclared|by_hand crm dump maker";
+        let expected = "crm|crm dump monitor\npostgres|dump monitor\nshop|api app by_hand dump migrator\nundeclared|by_hand crm dump maker monitor";
         assert_eq!(it.sql("postgres", admitted).await, expected);
         it.apply(&format!("{keys}\npostgres.public_databases = ['crm']")).await;
         assert!(it.sql("postgres", admitted).await.starts_with("crm|api app by_hand crm dump maker migrator monitor\n"));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_clients_of_an_undeclared_database_keep_it_without_privileges_there() {
+    with_operator(async |it| {
+        let existing =
+            "CREATE ROLE web LOGIN; CREATE ROLE cdc LOGIN REPLICATION; CREATE ROLE idle LOGIN; CREATE DATABASE old";
+        it.sql("postgres", existing).await;
+        it.sql("old", "SELECT pg_create_logical_replication_slot('changes', 'pgoutput')").await;
+        let mut config = tokio_postgres::Config::new();
+        config.host_path(it.server.directory.path()).port(it.server.port).user("web").dbname("old");
+        let _session = config.connect(tokio_postgres::NoTls).await.unwrap();
+        it.apply("databases = []\nroles = [{ name = 'monitor', member_of = ['pg_monitor'] }]").await;
+        let admitted = "SELECT string_agg(rolname, ' ' ORDER BY rolname) FROM pg_roles
+            WHERE rolcanlogin AND NOT rolsuper AND has_database_privilege(oid, 'old', 'CONNECT')";
+        assert_eq!(it.sql("postgres", admitted).await, "cdc monitor web");
     })
     .await;
 }

@@ -46,8 +46,9 @@ SELECT jsonb_build_object(
             'connecting', ARRAY(SELECT pg_get_userbyid(grantee) FROM aclexplode(datacl)
                                 WHERE privilege_type = 'CONNECT' AND grantee <> 0),
             'is_public', is_public,
-            'users', ARRAY(SELECT rolname FROM pg_authid WHERE is_public AND NOT rolsuper AND oid IN (
-                SELECT refobjid FROM pg_shdepend WHERE dbid = d.oid AND refclassid = 'pg_authid'::regclass)),
+            'users', ARRAY(SELECT rolname FROM pg_authid WHERE is_public AND NOT rolsuper AND (
+                oid IN (SELECT refobjid FROM pg_shdepend WHERE dbid = d.oid AND refclassid = 'pg_authid'::regclass)
+                OR rolreplication AND d.oid IN (SELECT datoid FROM pg_replication_slots))),
             'connected', ARRAY(SELECT DISTINCT usename FROM pg_stat_activity WHERE datid = d.oid AND usename IS NOT NULL),
             'settings', coalesce(s.by_name, '{}')))
         FROM pg_database d

@@ -100,7 +100,7 @@ pub struct DatabaseFact {
     pub connecting: BTreeSet<String>,
     /// Whether `PUBLIC` has `CONNECT`.
     pub is_public: bool,
-    /// If so, the roles that own something in it or have privileges there, except superusers.
+    /// If so, the roles that own something in it, have privileges there or can read its logical slots, except superusers.
     pub users: BTreeSet<String>,
     /// The roles that have a session in it.
     pub connected: BTreeSet<String>,

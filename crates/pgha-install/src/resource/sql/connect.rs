@@ -13,6 +13,7 @@ use crate::resource::change::ChangeKind;
 
 /// Membership in these grants access to the data of every database.
 const DATA_ROLES: [&str; 2] = ["pg_read_all_data", "pg_write_all_data"];
+const MONITOR: &str = "pg_monitor";
 const MAINTENANCE: &str = "postgres";
 const TEMPLATE: &str = "template1";
 
@@ -111,10 +112,13 @@ impl<'a> Logins<'a> {
                 let creators =
                     self.cluster.roles.iter().filter(|it| it.attributes.get(&Attribute::Createdb) == Some(&true));
                 admitted.implied = creators.map(|role| role.name.as_str()).collect();
-                let standing = DATA_ROLES.into_iter().chain(["pg_monitor", self.replication_user, REWIND_USER]);
+                let standing = DATA_ROLES.into_iter().chain([MONITOR, self.replication_user, REWIND_USER]);
                 admitted.standing = standing.filter(|role| self.catalog.roles.contains_key(*role)).collect();
             } else if name != TEMPLATE {
-                (admitted.standing, admitted.is_undeclared) = (DATA_ROLES.into(), true);
+                // The inventory does not say who uses it, and a client may rely on grants to `PUBLIC`.
+                let connected = actual.connected.iter().map(String::as_str).filter(|it| self.applications.contains(it));
+                admitted.standing = DATA_ROLES.into_iter().chain([MONITOR]).chain(connected).collect();
+                admitted.is_undeclared = true;
             }
             if self.cluster.logins.public_databases.contains(name) || (has_applications && actual.allows_connections) {
                 self.restrict(name, Some(actual), admitted, difference);
@@ -165,7 +169,7 @@ impl<'a> Logins<'a> {
         let summary = match list(exceptions) {
             roles if roles.is_empty() => format!("revoke CONNECT on database {shown} from PUBLIC"),
             roles => {
-                format!("revoke CONNECT on database {shown} from PUBLIC; it stays with {roles}, for privileges there")
+                format!("revoke CONNECT on database {shown} from PUBLIC; it stays with {roles}, for their use of it")
             }
         };
         let change = difference.add(ChangeKind::Remove, summary, format!("{grants}REVOKE {on} FROM PUBLIC;"));
