@@ -79,7 +79,9 @@ pub(crate) async fn readmit(context: &Context, names: &[String]) -> Result<Outco
     }
     require_hosts(&context.cluster()?, names)?;
     let (blueprint, confirm) = (context.blueprint()?, |dangers: &[String]| context.confirm(dangers));
-    let run = context.with_hosts(&blueprint, async |hosts| uninstall_returned(hosts, names, &confirm).await);
+    let keeps_backups = context.options.keeps_backups;
+    let run =
+        context.with_hosts(&blueprint, async |hosts| uninstall_returned(hosts, names, keeps_backups, &confirm).await);
     let outcome = Box::pin(run).await?;
     if matches!(outcome, Outcome::Done(_)) { converge_sites(context, &blueprint).await } else { Ok(outcome) }
 }

@@ -162,6 +162,7 @@ async fn write(remote: &Remote<'_>, path: &str, text: String) -> Result<(), Fail
 pub(crate) async fn uninstall_returned(
     hosts: &Hosts<'_>,
     names: &[String],
+    keeps_backups: bool,
     confirm: &dyn Fn(&[String]) -> bool,
 ) -> Result<Outcome, Outcome> {
     let _locks = stages::lock(hosts).await?;
@@ -180,6 +181,12 @@ pub(crate) async fn uninstall_returned(
             dangers.push(danger);
             returned.push((remote, removal::changes(&hosts.blueprint.cluster, facts, false)));
         }
+    }
+    // The run that adds them would refuse only after they are uninstalled.
+    if !returned.is_empty() && keeps_backups {
+        let mut others = all.clone();
+        others.retain(|name, _| !names.contains(name));
+        stages::require_other_copies(hosts, &others).await?;
     }
     if !returned.is_empty() && hosts.options.read_only {
         return Err(Outcome::Planned(returned.len()));

@@ -45,12 +45,13 @@ pub(crate) fn refusals(retiring: &[(&str, &Facts)], catalog: &Catalog, days: u32
         let listed = catalog.repositories.iter().find(|it| is_at(it, facts) && it.error.is_none());
         let own = listed.map_or_else(|| vec![Period { from, to, end: None }], |it| periods(it, false));
         let time = first_uncovered(own, &others, days, now)?;
+        let role = if own_number(facts).is_some() { ", and list `archive` in its roles," } else { "" };
         Some(Refusal {
             host: Some((*name).to_owned()),
             what: format!("it has {}, and no other repository is known to restore {time}", describe(facts)?),
             help: format!(
-                "keep the host until `pghactl backups` shows another repository that covers the last {days} days; the role \
-                 `archive` gives a host one. To lose that time instead, add --abandon-backups"
+                "keep the host{role} until `pghactl backups` shows another repository that covers the last {days} days; \
+                 the role `archive` gives a host one. To lose that time instead, add --abandon-backups"
             ),
         })
     };
