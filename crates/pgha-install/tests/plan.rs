@@ -573,6 +573,56 @@ fn a_cluster_from_before_1_0_is_stopped_and_started_as_a_whole() {
     }
 }
 
+fn is_refused(blueprint: &Blueprint, all: &BTreeMap<String, Facts>, host: &str, what: &str) -> bool {
+    let refusals = pgha_install::preflight::check(blueprint, all).refusals;
+    refusals.iter().any(|it| it.host.as_deref() == Some(host) && it.what.contains(what))
+}
+
+#[test]
+fn a_migration_takes_no_role_from_a_host() {
+    let keep = tempfile::tempdir().unwrap();
+    let blueprint = blueprint(example("lab"), keep.path());
+    for unit in ["pgha-agent.service", "pgha-zookeeper.service"] {
+        let mut all = in_use(&blueprint);
+        let running = all["db1"].units[unit].clone();
+        all.get_mut("lb1").unwrap().units.insert(unit.to_owned(), running);
+        assert!(!is_refused(&blueprint, &all, "lb1", "cannot take a role"));
+        edit(&mut all, manifest::PATH, "secrets_generation", "unread");
+        assert!(is_refused(&blueprint, &all, "lb1", "cannot take a role"), "{unit}");
+        assert!(!is_refused(&blueprint, &all, "db1", "cannot take a role"));
+    }
+}
+
+#[test]
+fn the_files_of_a_role_that_a_host_lost_under_0_1_need_no_migration() {
+    let keep = tempfile::tempdir().unwrap();
+    let blueprint = blueprint(example("lab"), keep.path());
+    let mut all = in_use(&blueprint);
+    let mut old = all.clone();
+    let own = "authority = \"/etc/pgha/tls/ca.crt\"\ncertificate = \"/etc/pgha/tls/agent.pem\"\nkey = \"/etc/pgha/tls/agent.pem\"\n";
+    edit(&mut old, AGENT_TOML, &format!("[tls]\n{own}"), "");
+    edit(&mut old, ZOO_CFG, "portUnification=false", "clientPort=2181");
+    for path in [AGENT_TOML, ZOO_CFG] {
+        all.get_mut("lb1").unwrap().files.insert(path.to_owned(), old["db1"].files[path].clone());
+    }
+    assert!(!Plan::make(&blueprint, &all).unwrap().stops_cluster);
+}
+
+#[test]
+fn an_interrupted_migration_needs_the_former_primary_until_a_member_leads() {
+    let keep = tempfile::tempdir().unwrap();
+    let blueprint = blueprint(example("lab"), keep.path());
+    for (roles, is_reachable, refused) in
+        [(&[][..], false, true), (&[], true, false), (&[("db2", "primary")], false, false)]
+    {
+        let mut all = in_use_of(&blueprint, roles);
+        let record = FileFact { text: Some("db1\n".to_owned()), ..FileFact::default() };
+        all.get_mut("db3").unwrap().files.insert("/var/lib/pgha-install/former-primary".to_owned(), record);
+        all.retain(|name, _| is_reachable || name != "db1");
+        assert_eq!(is_refused(&blueprint, &all, "db1", "was the primary"), refused, "{roles:?} {is_reachable}");
+    }
+}
+
 #[test]
 fn the_access_that_1_0_has_kept_for_0_1_is_closed_while_the_cluster_serves() {
     let keep = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! Refuses a migration from a version before 1.0 that could leave an old agent running, or the cluster stopped.
+//! Refuses a migration from a version before 1.0 that could lose commits, leave an old agent running, or leave the cluster stopped.
 
 use std::collections::BTreeMap;
 
@@ -15,8 +15,31 @@ pub(super) fn check(blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findin
             findings.refuse(host, what, "run `pgha-install INVENTORY` first, which migrates the cluster");
         }
     }
+    let awaited = migration::awaited_primary(all);
+    if let Some(host) = cluster.hosts.iter().find(|host| Some(host.name.as_str()) == awaited)
+        && !(host.is_member() && all.contains_key(host.name.as_str()))
+    {
+        findings.refuse(
+            host,
+            "it was the primary when the migration stopped the cluster and must start first, but it is unreachable or no member",
+            "bring it back as a member. If it is permanently lost, keep it powered off and delete it from the inventory: \
+             commits that no standby has received are lost",
+        );
+    }
     if !migration::is_needed(cluster, all) {
         return;
+    }
+    for (host, facts) in blueprint.reachable(all) {
+        for unit in migration::units_without_role(host, facts) {
+            findings.refuse(
+                host,
+                format!("it has {unit}, and the migration from a version before 1.0 cannot take a role from a host"),
+                format!(
+                    "migrate with its current roles, and change them in the next run. If the cluster no longer uses the \
+                     service, run `systemctl disable --now {unit}` there"
+                ),
+            );
+        }
     }
     for host in cluster.hosts.iter().filter(|host| !all.contains_key(host.name.as_str())) {
         findings.refuse(

@@ -15,7 +15,7 @@ use super::pgbouncer::pooling;
 use super::postgres::tls;
 use super::steps::{Step, StepBuilder};
 use super::template::RenderError;
-use super::{adoption, base, registry, site};
+use super::{adoption, base, migration, registry, site};
 use crate::host::facts::{Facts, Probes};
 use crate::host::{lost_hosts, manifest, run_log};
 use crate::inventory::address::HostAddress;
@@ -67,6 +67,7 @@ impl Blueprint {
         probes.peer_names = addresses.clone().filter(|it| it.ip().is_none()).map(ToString::to_string).collect();
         probes.ipv6_peer = addresses.filter_map(HostAddress::ip).find(IpAddr::is_ipv6);
         probes.files.insert(manifest::PAUSED.to_owned());
+        probes.read(migration::FORMER_PRIMARY);
         probes.read(manifest::APPLIED);
         probes.read(manifest::SQL_OBJECTS);
         for path in

@@ -4,7 +4,7 @@ use futures_util::future::{join_all, try_join_all};
 
 use super::context::{Run, Work};
 use super::external_source;
-use super::migration::{start_former_primary, stop_and_replace};
+use super::migration::{forget_former_primary, start_former_primary, stop_and_replace};
 use super::rolling_change::{HOST_PHASES, rolling_change};
 use super::steps::{INTERRUPTED, apply_change, mark_restarts, write_manifest};
 use crate::engine::control::{change_settings, mark_pause, pause_failover, resume_failover, unmark_pause};
@@ -25,6 +25,7 @@ use crate::output::event::{Event, Failure};
 use crate::resource::ChangeKind;
 use crate::roles::base::firewall;
 use crate::roles::cluster_settings::strict;
+use crate::roles::migration::FORMER_PRIMARY;
 use crate::roles::{Phase, registry};
 
 /// Applies the plan, and verifies the result.
@@ -86,6 +87,9 @@ async fn relax_strict_mode(run: &Run<'_>) -> Result<(), Failure> {
 
 /// Makes the changes that need a primary, and verifies the result.
 pub(crate) async fn complete<'a>(run: &Run<'a>, primary: &'a Remote<'a>) -> Result<(), Outcome> {
+    if run.facts.values().any(|facts| facts.files.contains_key(FORMER_PRIMARY)) {
+        forget_former_primary(run).await.map_err(|failure| run.fail(failure))?;
+    }
     if !run.plan.settings.is_empty() {
         run.stage("cluster settings");
         change_settings(primary, &run.plan.settings).await.map_err(|failure| run.fail(failure))?;
@@ -161,8 +165,8 @@ async fn apply_phase<'a>(run: &Run<'a>, phase: Phase, hosts: &[Work<'a>]) -> Res
     run.stage(phase.title());
     let no_agent_runs = run.plan.stops_cluster || !run.facts.values().any(registry::runs_agent);
     if phase == Phase::Agents
-        && no_agent_runs
         && !Box::pin(start_former_primary(run, &mut others)).await.map_err(|failure| run.fail(failure))?
+        && no_agent_runs
     {
         // The first database host starts alone, so that it is the one that initializes a new cluster.
         let (remote, plan) = others.remove(0);

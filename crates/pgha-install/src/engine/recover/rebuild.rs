@@ -10,7 +10,7 @@ use super::assessment::{are_standby_site, latest_config};
 use super::promotion;
 use super::survey::{self, STEP, UNDERWAY};
 use crate::engine::apply::sequence::{complete, in_parallel};
-use crate::engine::apply::stop_and_replace;
+use crate::engine::apply::{forget_former_primary, stop_and_replace};
 use crate::engine::outcome::Outcome;
 use crate::engine::plan::{DatabasePlan, Plan};
 use crate::engine::stages::{self, Hosts};
@@ -69,6 +69,8 @@ pub(crate) async fn rebuild(hosts: &Hosts<'_>, candidate: Option<&str>) -> Resul
     } else {
         in_parallel(&run, &work, &[Phase::Prepare]).await?;
     }
+    // In an empty ensemble, the primary is chosen below.
+    forget_former_primary(&run).await.map_err(fail)?;
     in_parallel(&run, &work, &[Phase::Ensemble, Phase::Services]).await?;
     if let Some((member, _)) = members.iter().zip(&survivors).max_by_key(|(_, it)| it.known.epoch) {
         let command = format!("{AGENT_BINARY} record-slots");

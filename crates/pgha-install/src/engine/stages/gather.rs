@@ -17,7 +17,8 @@ use crate::ssh::SshError;
 /// unreachable one.
 pub(crate) async fn inspect(hosts: &Hosts<'_>) -> Result<BTreeMap<String, Facts>, Outcome> {
     let facts = gather_reachable(hosts).await?;
-    let is_installed = facts.values().any(|facts| Manifest::of(facts).is_some() || migration::is_old(facts));
+    let is_installed = facts.values().any(|facts| Manifest::of(facts).is_some())
+        || migration::is_needed(&hosts.blueprint.cluster, &facts);
     if !hosts.all_reachable() && !is_installed {
         return Err(Outcome::Failed);
     }

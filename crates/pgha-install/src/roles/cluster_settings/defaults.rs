@@ -54,7 +54,7 @@ pub(crate) fn revision(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> u32 
     // An interrupted migration from format 1 has no manifest either.
     let has_begun_as_new = |facts: &Facts| Manifest::begun(facts).is_none_or(|begun| begun.defaults > 0);
     let is_new = all.values().all(|it| Manifest::of(it).is_none() && !it.is_in_use() && has_begun_as_new(it));
-    if (is_migrated || is_new) && !all.values().any(migration::is_old) { REVISION } else { recorded(all) }
+    if (is_migrated || is_new) && !migration::is_needed(cluster, all) { REVISION } else { recorded(all) }
 }
 
 fn recorded(all: &BTreeMap<String, Facts>) -> u32 {

@@ -18,7 +18,8 @@ pub fn planned_voters(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> V
 /// gives it a vote, so that empty servers can never form a quorum of their own.
 pub(super) fn initial_servers(context: &HostContext<'_>, wanted: &Voters, own: usize) -> String {
     let given = context.facts.files.get(SERVERS).and_then(|file| file.text.clone());
-    if let Some(given) = given.filter(|_| has_joined_ensemble(context.facts)) {
+    let stays_observer = running_ensemble(context.all).is_none() && is_joining(context.facts);
+    if let Some(given) = given.filter(|_| has_joined_ensemble(context.facts) || stays_observer) {
         return given;
     }
     let mut lines = match running_ensemble(context.all) {
@@ -36,6 +37,12 @@ pub(super) fn initial_servers(context: &HostContext<'_>, wanted: &Voters, own: u
 
 fn running_ensemble(all: &BTreeMap<String, Facts>) -> Option<&Ensemble> {
     all.values().find_map(|facts| facts.ensemble.as_ref())
+}
+
+/// Whether an interrupted run has prepared a host's server to join an existing ensemble as an observer.
+pub(super) fn is_joining(facts: &Facts) -> bool {
+    let given = facts.files.get(SERVERS).and_then(|file| file.text.as_deref());
+    !has_joined_ensemble(facts) && given.is_some_and(|text| text.contains(":observer"))
 }
 
 /// Whether a host's server has ever been part of a working ensemble, which leaves a dynamic configuration behind.

@@ -1,6 +1,6 @@
 //! Refuses changes of the ensemble that would cost its quorum or its clients.
 
-use super::membership::has_joined_ensemble;
+use super::membership::{has_joined_ensemble, is_joining};
 use super::names::UNIT;
 use crate::host::ensemble::{Ensemble, Voters};
 use crate::host::facts::Facts;
@@ -21,7 +21,9 @@ pub(super) fn check_quorum(cluster: &Cluster, known: &[(&Host, &Facts)], finding
     };
     let (old, new): (Vec<_>, Vec<_>) =
         known.iter().partition(|(host, facts)| has_joined_ensemble(facts) && has_server(host, facts));
-    let new = new.iter().find(|(host, _)| cluster.with(Role::Zookeeper).any(|server| server.name == host.name));
+    let new = new.iter().find(|(host, facts)| {
+        !is_joining(facts) && cluster.with(Role::Zookeeper).any(|server| server.name == host.name)
+    });
     if let (Some((old, _)), Some((host, _))) = (old.first(), new) {
         findings.refuse(
             host,
@@ -52,7 +54,7 @@ pub(super) fn check_overlap(cluster: &Cluster, known: &[(&Host, &Facts)], wanted
 
 #[cfg(test)]
 mod tests {
-    use super::super::names::RUNNING_CONFIG;
+    use super::super::names::{RUNNING_CONFIG, SERVERS};
     use super::*;
     use crate::host::facts::FileFact;
     use crate::host::manifest;
@@ -76,6 +78,9 @@ mod tests {
         assert!(!refuses([&new; 4]), "a first run");
         assert!(!refuses([&old, &old, &old, &new]), "all were off");
         assert!(refuses([&old, &new, &new, &new]));
+        let (mut joining, text) = (new.clone(), Some("server.4=c:2888:3888:observer\n".to_owned()));
+        joining.files.insert(SERVERS.to_owned(), FileFact { text, ..FileFact::default() });
+        assert!(!refuses([&old, &old, &joining, &new]), "an observer cannot form an ensemble");
         let manifest = |resources: &str| {
             let text = format!(r#"{{ "installation": "i", "cluster": "t", "resources": {{ {resources} }} }}"#);
             let mut facts = old.clone();

@@ -16,9 +16,12 @@ use serde_json::Value;
 
 use crate::site::Site;
 
+/// The cluster that is interrupted here is asynchronous, so that only the order of the start keeps a standby from leading.
+const AGENTS: &str = "agents";
+
 /// For each release, the stage at which the installer is killed, and whether the cluster is stopped by then.
 pub(super) const INTERRUPTIONS: [(&str, &str, bool); 3] =
-    [("0.1", "packages and files", true), ("0.2", "stop the standbys", false), ("0.3", "ZooKeeper", true)];
+    [("0.1", "packages and files", true), ("0.2", AGENTS, true), ("0.3", "stop the standbys", false)];
 
 /// Other verbs refuse, the plan begins with the stop, and a killed run resumes without the loss of a row.
 pub(super) fn run(site: &Site<'_>, stage: &str, is_stopped: bool) -> Result<String> {
@@ -34,12 +37,17 @@ pub(super) fn run(site: &Site<'_>, stage: &str, is_stopped: bool) -> Result<Stri
     let announces_stop = unconfirmed.text.contains("Effects on clients and data:\n  the cluster is stopped");
     ensure!(unconfirmed.code != Some(0) && announces_stop, "{}", unconfirmed.text);
 
+    if stage == AGENTS {
+        primary.run("pghactl config set synchronous_mode=false")?;
+    }
     let since = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
     let workload = Workload::start(Settings::paced(cluster.application(&site.secrets())?))?;
     workload.await_more(100, CONVERGED)?;
     kill_at(site, stage)?;
     if is_stopped {
         primary.power_off()?;
+        let refused = site.install(&site.inventory(), &["--yes"])?;
+        ensure!(refused.code != Some(0) && refused.text.contains("it was the primary"), "{}", refused.text);
         primary.power_on()?;
         let state = primary.run("systemctl is-system-running --wait; systemctl show -P ActiveState pgha-agent")?;
         ensure!(state.trim().ends_with("inactive"), "the agent has started after a reboot: {state}");
@@ -49,7 +57,12 @@ pub(super) fn run(site: &Site<'_>, stage: &str, is_stopped: bool) -> Result<Stri
     let report = workload.finish()?;
     ensure!(report.holds(), "{report}\n{output}");
     ensure!(output.contains(&format!("{} is the primary, with 2 standbys", primary.name())), "{output}");
+    if stage == AGENTS {
+        primary.run("pghactl config set synchronous_mode=true")?;
+        cluster.await_complete(CONVERGED)?;
+    }
     for name in DATABASES {
+        cluster.host(name)?.run("test ! -e /var/lib/pgha-install/former-primary")?;
         let log =
             cluster.host(name)?.run(&format!("journalctl -qu pgha-postgres --since @{since} | grep 'system was'"))?;
         ensure!(log.contains("was shut down") && !log.contains("was interrupted"), "{name}: {log}");

@@ -1,6 +1,7 @@
 //! A release installs and uses a cluster; this version takes it over with the unchanged inventory.
 //!
 //! `PGHA_RELEASE` is a directory with the release's binaries and its `lab.toml`, and `PGHA_SIM` is this version's `pgha-sim`.
+//! If `PGHA_FIRST_RELEASE` names another such directory, that one installs the cluster, and the release upgrades it first.
 
 pub(crate) mod access;
 pub(crate) mod data;
@@ -29,10 +30,18 @@ fn release() -> Result<PathBuf> {
     Ok(env::var_os("PGHA_RELEASE").context("PGHA_RELEASE is not set: run `cargo xtask test --long upgrade`")?.into())
 }
 
+fn first_release() -> Result<PathBuf> {
+    env::var_os("PGHA_FIRST_RELEASE").map_or_else(release, |directory| Ok(directory.into()))
+}
+
 pub(crate) fn install_release(site: &Site<'_>) -> Result<String> {
-    let release = release()?;
-    fs::copy(release.join("lab.toml"), site.inventory())?;
-    succeeded(site.install_by(&release, &[])?)?;
+    let (first, release) = (first_release()?, release()?);
+    fs::copy(first.join("lab.toml"), site.inventory())?;
+    succeeded(site.install_by(&first, &[])?)?;
+    if first != release {
+        site.cluster()?.await_complete(CONVERGED)?;
+        succeeded(site.install_by(&release, &["--yes"])?)?;
+    }
     site.cluster()?.await_complete(CONVERGED)?;
     Ok(release.file_name().unwrap_or_default().to_string_lossy().into_owned())
 }
@@ -85,7 +94,7 @@ pub(crate) fn upgrade(site: &Site<'_>) -> Result<String> {
         None => install_under_load(site)?,
     };
     succeeded(site.install(&site.inventory(), &["--plan", "--check"])?).context("something is left to do")?;
-    ensure!(fs::read(site.inventory())? == fs::read(release.join("lab.toml"))?, "the inventory was changed");
+    ensure!(fs::read(site.inventory())? == fs::read(first_release()?.join("lab.toml"))?, "the inventory was changed");
     succeeded(site.status()?)?;
     Ok(note)
 }
