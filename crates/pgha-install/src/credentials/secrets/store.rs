@@ -121,12 +121,12 @@ impl Secrets {
 
     /// Stores the password that was generated for an entry of `[[roles]]`, because the role is about to get it.
     pub(crate) fn confirm_password(&self, role: &str) -> Result<(), SecretsError> {
-        self.confirm(role_key(role))
+        self.confirm(&role_key(role))
     }
 
     /// The same for the passphrase, because a repository is about to be encrypted with it.
     pub(crate) fn confirm_passphrase(&self) -> Result<(), SecretsError> {
-        self.confirm(REPOSITORY.to_owned())
+        self.confirm(REPOSITORY)
     }
 
     /// Whether the file has a passphrase. If not, no repository has been encrypted with it.
@@ -134,19 +134,18 @@ impl Secrets {
         self.values.contains_key(REPOSITORY) && !self.tentative.keys().contains(REPOSITORY)
     }
 
-    fn confirm(&self, key: String) -> Result<(), SecretsError> {
-        if !self.tentative.keys().contains(&key) {
+    fn confirm(&self, key: &str) -> Result<(), SecretsError> {
+        if !self.tentative.keys().contains(key) {
             return Ok(());
         }
         // The file may list pending passwords that `values` does not.
         let mut stored = file::read(&self.path)?;
         let mut missing = unknown::listed(&stored);
-        missing.retain(|other| *other != key);
+        missing.retain(|other| other != key);
         unknown::set(&mut stored, &missing);
-        let value = self.get(&key).to_owned();
-        stored.insert(key.clone(), value);
+        stored.insert(key.to_owned(), self.get(key).to_owned());
         file::write(&self.path, &stored)?;
-        self.tentative.keys().remove(&key);
+        self.tentative.keys().remove(key);
         self.other_site.as_ref().map_or(Ok(()), |other| other.export(&stored))
     }
 
