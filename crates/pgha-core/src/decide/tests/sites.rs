@@ -294,6 +294,8 @@ fn a_leader_that_cannot_start_follows_the_source_without_status_unless_another_m
             let mut site = Site::following(1000);
             (site.obs.postgres, site.obs.data_dir_history.rewind_unfinished) = (postgres.clone(), rewind_unfinished);
             (site.cluster.status.optime, site.cluster.status.timeline) = (Lsn::INVALID, None);
+            // Without a reinitialization, a member with unusable data releases the leader lock.
+            site.memory.order = matches!(postgres, Postgres::Unusable(_)).then_some(PendingOperation::Copy);
             let peer = Member { is_running: has_successor, can_lead: true, ..Member::default() };
             site.cluster.members.insert(name("peer"), peer);
             let source = site.other.primary.as_mut().unwrap();
