@@ -84,9 +84,9 @@ impl Balancer {
         let file = |name: &str| self.dir.join(name);
         write_for_postgres(&file("pgha.lua"), SCRIPT);
         write_for_postgres(&file("clients"), "127.0.0.0/8 allow\n");
-        // The members share an address, so each has a check port of its own.
+        // The members share an address, so each has a check port of its own instead of a relay.
         let servers = world.members.iter().map(
-            |it| json!({"name": it.name, "is_remote": false, "address": format!("127.0.0.1:{} port {}", it.postgres_port, it.rest_port)}),
+            |it| json!({"name": it.name, "is_remote": false, "relay": "none", "address": format!("127.0.0.1:{} port {}", it.postgres_port, it.rest_port)}),
         );
         let servers: Vec<_> = servers.collect();
         let values = json!({
@@ -98,19 +98,19 @@ impl Balancer {
             "ttl": 4, "probe_ms": 100, "max_read_isolation": null,
             "reach": {"probes": [], "witnesses": [], "balancers": ["lb"], "on_isolation": "hold"},
             "rest_port": 1, "inter": "250ms", "fastinter": "100ms", "downinter": "50ms", "primary_fall": 8, "fall": 2,
-            "read_balance": "leastconn", "max_read_lag": null, "encrypted": false, "port": free_port(),
+            "read_balance": "leastconn", "max_read_lag": null, "port": free_port(),
+            "relay_port": 0, "certificate": "host.pem", "authority": "ca.pem",
             "read_port": free_port(), "log_format": "%f %b/%s %ts", "cancel_request": "0000001004d2162e",
             "pooled": {"wait": Pooler::HOLD.as_secs(), "drain_port": drain_port, "lost_standby_timeout": null, "pools": [
                 {"name": "write", "port": write, "client_port": self.write_port},
                 {"name": "read", "port": read, "client_port": self.read_port},
             ]},
         });
-        let text = render(TEMPLATE.split_once("userlist statistics").unwrap().0, &values);
+        let text = render(TEMPLATE.split_once("# Health checks reach the agents").unwrap().0, &values);
         let needs_root =
             |line: &&str| ["user ", "group ", "chroot ", "stats socket "].iter().any(|it| line.trim().starts_with(it));
         let text = text.lines().filter(|line| !needs_root(line)).collect::<Vec<_>>().join("\n") + "\n";
-        let drain = format!("bind :{drain_port}");
-        let text = text.replace(&drain, &format!("{drain} ssl crt host.pem ca-file ca.pem verify required"));
+        let text = text.replace(" addr none port 0", "");
         write_for_postgres(&file("haproxy.cfg"), &text.replace("bind :", "bind 127.0.0.1:"));
         self.spawn(HAPROXY, &["-db", "-f", "haproxy.cfg"]);
     }
