@@ -402,7 +402,7 @@ fn a_run_protects_the_files_that_an_earlier_version_wrote() {
     std::thread::spawn(move || listener.incoming().for_each(drop));
     let text = format!(
         "ssh = {{ port = {port}, known_hosts = '{}', key = 'keys/id' }}\n\
-         standby_cluster = {{ hosts = ['192.0.2.1'], password_file = 'source ', sslmode = 'require' }}\n\
+         standby_cluster = {{ hosts = ['127.0.0.1:{port}'], password_file = 'source ', sslmode = 'require' }}\n\
          hosts = [{{ name = 'db1', address = '127.0.0.1', roles = ['postgres', 'zookeeper', 'archive'] }}]",
         site.path("known_hosts").display()
     );

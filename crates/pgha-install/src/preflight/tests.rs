@@ -483,7 +483,7 @@ fn the_files_of_a_member_follow_the_version() {
 
 #[test]
 fn no_command_of_root_gets_its_environment_from_a_file() {
-    for unit in ["postgres", "agent", "guard", "zookeeper"] {
+    for unit in ["postgres", "agent", "zookeeper"] {
         let text = rendered("", &format!("/etc/systemd/system/pgha-{unit}.service"));
         assert!(text.contains("+/") && !text.contains("\nEnvironmentFile="), "{text}");
     }

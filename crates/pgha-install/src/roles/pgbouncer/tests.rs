@@ -498,7 +498,7 @@ fn the_roles_that_a_limit_keeps_from_the_other_site_are_named() {
 #[test]
 fn a_new_standby_cluster_waits_for_the_roles_of_its_source() {
     let keys = "databases = [{ name = 'app' }]\n[pooler]\n\
-                [standby_cluster]\nhosts = ['192.0.2.1']\npassword_file = 'password'\nsslmode = 'require'";
+                [standby_cluster]\nhosts = ['192.0.2.1:5432']\npassword_file = 'password'\nsslmode = 'require'";
     let (cluster, new) = (cluster(keys), without_backport(DEBIAN_13));
     let of = |all: &BTreeMap<String, Facts>| Pooling::of(&cluster, cluster.pooler.as_ref().unwrap(), &all["lb1"], all);
     assert!(of(&new).is_session && of(&new).roles.is_none());

@@ -99,9 +99,12 @@ fn second_application(site: &Site<'_>) -> Result<String> {
         Server { user: "by_hand".to_owned(), password: "secret".to_owned(), ..login(site, "app", "app", WRITE_PORT)? };
     let checked =
         direct.query("SELECT", STATEMENT).map(|_| direct.at((VIRTUAL_IP, POOLED).into()).query("SELECT", STATEMENT));
+    let verifiers = cluster.write("SELECT FROM pg_pgha.pooler_lookup('by_hand')");
     cluster.write("DROP ROLE by_hand")?;
+    ensure!(verifiers?.is_empty(), "the lookup connection can read another role's verifier");
     ensure!(checked?.is_err(), "a second role shares the transaction pooler");
 
+    cluster.write("CREATE DATABASE undeclared")?;
     site.extend("databases = [{ name = 'app' }, { name = 'crm' }]")?;
     site.converge()?;
     ensure!(mode()?.trim() == "session", "two roles share transaction pooling");
@@ -110,8 +113,11 @@ fn second_application(site: &Site<'_>) -> Result<String> {
             login(site, role, role, port)?.query("SELECT", STATEMENT)?;
             refused(&login(site, role, other, port)?, "permission denied")?;
         }
-        refused(&login(site, "crm", "postgres", port)?, "permission denied")?;
+        for database in ["postgres", "undeclared"] {
+            refused(&login(site, "crm", database, port)?, "permission denied")?;
+        }
     }
+    cluster.write("DROP DATABASE undeclared WITH (FORCE)")?;
     cluster.write("DROP DATABASE crm WITH (FORCE)")?;
     cluster.write("DROP ROLE crm")?;
     scene::restore(site)?;
