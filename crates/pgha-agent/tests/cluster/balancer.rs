@@ -89,22 +89,27 @@ impl Balancer {
             |it| json!({"name": it.name, "is_remote": false, "relay": "none", "address": format!("127.0.0.1:{} port {}", it.postgres_port, it.rest_port)}),
         );
         let servers: Vec<_> = servers.collect();
+        let pooled = json!({
+            "wait": Pooler::HOLD.as_secs(), "drain_port": drain_port, "lost_standby_timeout": null, "pools": [
+                {"name": "write", "port": write, "client_port": self.write_port},
+                {"name": "read", "port": read, "client_port": self.read_port},
+            ],
+        });
+        let timeouts = json!({
+            "primary_wait": 40, "outage_limit": 64, "server_probes": 32, "patience_ms": 1000,
+            "client_keepalives": {"idle": 60, "interval": 10, "count": 6},
+        });
         let values = json!({
             "script": file("pgha.lua"), "clients": file("clients"), "servers": servers, "writers": servers,
             "has_site": false, "site_timeout": null, "sources": [],
             "retries": 12, "timeout_connect_ms": 250, "timeout_check": "1s", "idle_timeout": null,
-            "timeouts": {"primary_wait": 40, "outage_limit": 64, "server_probes": 32, "patience_ms": 1000,
-                "client_keepalives": {"idle": 60, "interval": 10, "count": 6}},
-            "ttl": 4, "probe_ms": 100, "max_read_isolation": null,
+            "timeouts": timeouts, "ttl": 4, "probe_ms": 100, "max_read_isolation": null,
             "reach": {"probes": [], "witnesses": [], "balancers": ["lb"], "on_isolation": "hold"},
             "rest_port": 1, "inter": "250ms", "fastinter": "100ms", "downinter": "50ms", "primary_fall": 8, "fall": 2,
             "read_balance": "leastconn", "max_read_lag": null, "port": free_port(),
             "relay_port": 0, "certificate": "host.pem", "authority": "ca.pem",
             "read_port": free_port(), "log_format": "%f %b/%s %ts", "cancel_request": "0000001004d2162e",
-            "pooled": {"wait": Pooler::HOLD.as_secs(), "drain_port": drain_port, "lost_standby_timeout": null, "pools": [
-                {"name": "write", "port": write, "client_port": self.write_port},
-                {"name": "read", "port": read, "client_port": self.read_port},
-            ]},
+            "pooled": pooled,
         });
         let text = render(TEMPLATE.split_once("# Health checks reach the agents").unwrap().0, &values);
         let needs_root =
