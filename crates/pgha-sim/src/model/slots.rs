@@ -8,7 +8,7 @@ use pgha_core::types::lsn::Lsn;
 use pgha_core::types::name::SlotName;
 
 /// `max_slot_wal_keep_size`.
-const MOST: u64 = 30_000;
+pub(crate) const MOST: u64 = 30_000;
 
 /// Who uses a slot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

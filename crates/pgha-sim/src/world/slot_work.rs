@@ -8,7 +8,8 @@ use crate::event::{Event, Who};
 use crate::invariant;
 use crate::model::network::CLIENTS;
 use crate::model::postgres::{Life, Server};
-use crate::model::slots::{Kind, Slot, SlotWork};
+use crate::model::slots::{Kind, MOST, Slot, SlotWork};
+use crate::scenario::Sites;
 use crate::world::World;
 
 /// Errors that a consumer gets before an operator recreates its slot.
@@ -105,7 +106,7 @@ impl World {
     /// A consumer's turn: it reads on, connects, or stays away for a while.
     pub(crate) fn consume(&mut self, index: usize) {
         // In the end it does not: a slot that is given up is made anew, and its copies take their time.
-        let away = self.rng.u8(0..48) == 0 && !self.faults_over;
+        let away = self.rng.u8(0..48) == 0 && !self.faults_over && self.may_leave(index);
         let again = if away { self.between(5000, 60_000) } else { self.between(300, 1500) };
         self.later(again, Event::Consume(index));
         self.synchronize_slots();
@@ -163,6 +164,15 @@ impl World {
         let has = self.wal.on_the_way(at.branch, known.max(end));
         self.consumers[index].has.retain(|had| !self.wal.contains(has, *had));
         self.consumers[index].has.push(has);
+    }
+
+    /// Whether a consumer may stay away. Exceeding `max_slot_wal_keep_size` is a fault, which some histories must not have.
+    fn may_leave(&self, index: usize) -> bool {
+        let data = self.offered_primary().and_then(|host| self.hosts[host].pg.data.as_ref());
+        let lag = data.and_then(|data| {
+            Some(data.at.lsn.saturating_sub(data.slots.usable(&self.consumers[index].slot)?.position))
+        });
+        !matches!(self.scenario.sites, Some((Sites::Switchovers, _))) || lag.is_some_and(|lag| lag < MOST / 4)
     }
 
     /// An operator follows the advice of the finding `logical_slot_lost`, and resynchronizes the consumer.
