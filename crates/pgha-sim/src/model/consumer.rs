@@ -17,7 +17,7 @@ pub struct Consumer {
     pub creates_slot: bool,
     /// Everything up to these it has read and confirmed; some of it the cluster may have lost.
     pub has: Vec<Position>,
-    /// Where its slot was first created, and where an operator recreated it: it expects no changes from before.
+    /// Where its slot was first created, where an operator recreated it, and what it gave up then: it expects no changes from before.
     pub made: Vec<Position>,
     /// A primary has published the slot's position, and `status` has not been deleted or damaged since.
     pub published: bool,

@@ -188,7 +188,8 @@ impl World {
         let (name, at) = (consumer.slot.clone(), data.at);
         data.slots.recreate(name.clone(), Slot::logical(at.lsn, 0, self.scenario.has_failover_slots()));
         consumer.made.push(at);
-        consumer.has.retain(|had| self.wal.contains(at, *had));
+        // The slot has delivered what is given up here. If a forced promotion brings that back, the consumer is ahead of the fork.
+        consumer.made.extend(consumer.has.extract_if(.., |had| !self.wal.contains(at, *had)));
         self.say(|world| format!("{}: an operator recreates {name} at {at:?}", world.names[host]));
     }
 
