@@ -41,7 +41,8 @@ pub(super) fn step(view: &mut View<'_>, cluster: &Cluster, timeline: Timeline, s
         }
         let answers = view.obs.peers.as_ref().filter(|it| Some(it.asked) >= fetch.begun);
         let positions = answers.into_iter().flat_map(|it| &it.positions).filter(|(name, _)| names.contains(*name));
-        let is_outdated = answers.is_none() || positions.clone().any(|(_, peer)| peer.looked < fetch.vacant_since);
+        let has_asked_all = answers.is_some_and(|it| names.iter().all(|name| it.covers(name)));
+        let is_outdated = !has_asked_all || positions.clone().any(|(_, peer)| peer.looked < fetch.vacant_since);
         if is_outdated && waited < REPORT_TIMEOUT {
             Some(Action::AskPeers(names.clone()))
         } else {

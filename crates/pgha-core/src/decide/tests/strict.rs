@@ -68,6 +68,15 @@ fn only_a_current_position_on_the_same_timeline_counts() {
 }
 
 #[test]
+fn a_standby_that_appears_after_the_question_is_asked_too() {
+    let (memory, obs) = elected();
+    let mut obs = answered(&obs, peer_at(1000));
+    let Dcs::Seen(cluster) = &mut obs.dcs else { panic!("no cluster") };
+    Arc::make_mut(cluster).members.insert(name("peer"), Member { is_running: true, ..Member::default() });
+    assert_eq!(decide(&settings(), &memory, &obs).actions, [Action::AskPeers([name("peer"), name("third")].into())]);
+}
+
+#[test]
 fn a_standby_has_the_placeholder_before_its_promotion() {
     let decision = decided(&observe(strict(cluster(Some("peer"))), standby()));
     assert!(decision.actions.contains(&Action::SetSyncNames(StandbyNames::Nobody.render())));
