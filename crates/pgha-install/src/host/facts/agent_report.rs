@@ -40,14 +40,15 @@ impl AgentReport {
         report.pgha = agent.query(Client::pgha).await?.answer();
         report.cluster = agent.query(Client::cluster).await?.answer();
         report.upgrade = agent.query(Client::upgrade_status).await?.answer().and_then(|it| it.member.and(it.record));
-        if report.is_primary() || report.running_as() == Some(MemberRole::StandbyLeader) {
+        if report.is_leader() {
             report.config = agent.query(Client::config).await?.answer();
         }
         Ok(report)
     }
 
-    pub(super) fn is_primary(&self) -> bool {
-        self.checks.get("primary") == Some(&200)
+    /// Whether the member is the primary or the standby leader.
+    pub(super) fn is_leader(&self) -> bool {
+        self.checks.get("primary") == Some(&200) || self.running_as() == Some(MemberRole::StandbyLeader)
     }
 
     fn running_as(&self) -> Option<MemberRole> {

@@ -29,8 +29,8 @@ pub enum FactsError {
 /// Collects the facts of a host.
 pub async fn gather(session: &Session, probes: &Probes) -> Result<Facts, FactsError> {
     let report = if probes.port.is_some() { AgentReport::collect(session).await? } else { AgentReport::default() };
-    // The script queries PostgreSQL only if it gets a port, and only the primary is queried.
-    let script = Probes { port: probes.port.filter(|_| report.is_primary()), ..probes.clone() }.script();
+    // The script queries PostgreSQL only if it gets a port, and only the leader is queried.
+    let script = Probes { port: probes.port.filter(|_| report.is_leader()), ..probes.clone() }.script();
     let asked_at = SystemTime::now();
     let output = session.run("exec /bin/sh -s", script.as_bytes(), TIMEOUT).await?;
     let mut facts = Facts::parse(&output.stdout, asked_at..=SystemTime::now())

@@ -127,15 +127,15 @@ pub struct Facts {
     pub leader: Option<String>,
     /// The names of the synchronous standbys.
     pub synchronous: BTreeSet<String>,
-    /// Whether PostgreSQL runs with `ssl = on`; known on the primary.
+    /// Whether PostgreSQL runs with `ssl = on`; known on the leader.
     pub postgres_ssl: bool,
     /// The cluster's settings, on the leader.
     pub settings: Option<ClusterConfig>,
-    /// PostgreSQL roles, on the primary.
+    /// PostgreSQL roles, on the leader.
     pub roles: BTreeSet<String>,
     /// Those that can log in with a password and are no superusers.
     pub password_roles: BTreeSet<String>,
-    /// Databases, on the primary.
+    /// Databases, on the leader.
     pub databases: BTreeSet<String>,
     /// The details of roles and databases, on the primary of a run that applies them.
     pub catalog: Option<Catalog>,
