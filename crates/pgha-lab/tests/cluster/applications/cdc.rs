@@ -68,7 +68,7 @@ pub(super) fn consume(client: &Client) -> Result<Job> {
 
 /// The guide's command, with the changes on standard output.
 fn consumer() -> Result<String> {
-    Ok(guide::block(CDC, "sh", 1)?.replace("--file=changes", "--file=-"))
+    Ok(guide::block(CDC, "sh", 0)?.replace("--file=changes", "--file=-"))
 }
 
 /// Skips what other sections have written.

@@ -43,3 +43,9 @@ fn only_listed_messages_count_as_explained() {
     assert_eq!(explained("pg_dump: error: SSL SYSCALL error: EOF detected").unwrap(), "SSL SYSCALL error");
     assert!(explained("").is_err() && explained("COMMIT").is_err());
 }
+
+#[test]
+fn the_consumer_precedes_the_declaration_of_its_slot() {
+    assert!(block(CDC, "sh", 0).unwrap().starts_with("pg_recvlogical "));
+    assert!(block(CDC, "sh", 1).unwrap().contains("slots.cdc="));
+}

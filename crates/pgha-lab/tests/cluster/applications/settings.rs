@@ -18,7 +18,7 @@ pub(crate) fn apply(site: &Site<'_>) -> Result<String> {
     site.converge()?;
     let primary = cluster.host(&cluster.await_complete(CONVERGED)?.primary)?;
     client.sql(ADMIN, &format!("{} ALTER ROLE cdc PASSWORD '{PASSWORD}'", guide::block(CDC, "sql", 0)?))?;
-    primary.run(guide::block(CDC, "sh", 0)?)?;
+    primary.run(guide::block(CDC, "sh", 1)?)?;
     switchover::await_slots(&cluster, 1)?;
     Ok("logical decoding, prepared transactions, pg_cron".to_owned())
 }

@@ -20,12 +20,11 @@ pub(crate) fn across_switchover(site: &Site<'_>) -> Result<String> {
     let (cluster, client) = (site.cluster()?, Client::of(site)?);
     client.sql(FOREIGN, &writer::table("orders"))?;
     client.sql(WRITE, &(writer::table("orders") + guide::block(OUTGOING, "sql", 0)?))?;
-    cluster.host(&cluster.await_complete(CONVERGED)?.primary)?.run(guide::block(OUTGOING, "sh", 0)?)?;
     subscribe(&client, "imports")?;
     let writers = [Writer::start(&client, "orders", WRITE)?, Writer::start(&client, "imports", FOREIGN)?];
-    await_slots(&cluster, 2)?;
     client.sql(FOREIGN, guide::block(OUTGOING, "sql", 1)?)?;
     await_initial_copy(&client, FOREIGN, "orders")?;
+    await_slots(&cluster, 2)?;
 
     switch(&cluster)?;
     for writer in writers {
@@ -37,15 +36,12 @@ pub(crate) fn across_switchover(site: &Site<'_>) -> Result<String> {
     Ok(format!("{outgoing} rows out and {incoming} rows in, with equal checksums"))
 }
 
-/// Removes both subscriptions, as far as they exist, and the slot.
+/// Removes both subscriptions, as far as they exist, and waits until the standbys have dropped their copies of the slot.
 pub(crate) fn remove(site: &Site<'_>) -> Result<()> {
     let (cluster, client) = (site.cluster()?, Client::of(site)?);
-    let primary = cluster.host(&cluster.await_complete(CONVERGED)?.primary)?;
+    cluster.await_complete(CONVERGED)?;
     client.sql(ADMIN, "DROP SUBSCRIPTION IF EXISTS imports")?;
-    if !client.sql(FOREIGN, "SELECT subname FROM pg_subscription")?.is_empty() {
-        client.sql(FOREIGN, guide::block(OUTGOING, "sql", 2)?)?;
-    }
-    primary.run("pghactl config set slots.reports=null")?;
+    client.sql(FOREIGN, "DROP SUBSCRIPTION IF EXISTS reports")?;
     await_slots(&cluster, 1).map(drop)
 }
 
