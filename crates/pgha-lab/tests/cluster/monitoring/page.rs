@@ -86,7 +86,9 @@ fn healthy(browser: &mut Browser, Complete { primary, sync, other }: &Complete) 
     // Earlier sections may have left findings that last for an hour, such as a crash of PostgreSQL.
     let verdict = "#verdict[data-level=ok], body:has(.finding code) #verdict[data-level=warning]";
     browser.await_text(verdict, &format!("{primary} is the primary"), TIMEOUT)?;
-    let local = "performance.getEntriesByType('resource').every(it => it.name.startsWith(location.origin + '/ui/'))";
+    // A resource inherits the password in the page's URL, which the origin lacks.
+    let local = "performance.getEntriesByType('resource').map(it => new URL(it.name))\
+                 .every(it => it.origin === location.origin && it.pathname.startsWith('/ui/'))";
     ensure!(browser.evaluate(local)? == true, "the page has loaded a resource from elsewhere");
     browser.resize(PHONE_WIDTH, 800)?;
     let width = browser.evaluate("document.documentElement.scrollWidth")?;
