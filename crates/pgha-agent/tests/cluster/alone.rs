@@ -35,6 +35,7 @@ async fn a_former_primary_keeps_to_its_own_timeline_until_it_knows_the_leader() 
     world.continue_zookeeper();
     let primary = world.await_primary(&[], SOON).await;
     assert_eq!(primary, second, "{}", world.logs());
+    // Before the rewind, PostgreSQL reports `streaming` for an attempt that then fails.
+    wait_while!(try_count(&mut world, &first).await.ok() != Some(105), SOON, "{first} lacks rows\n{}", world.logs());
     world.await_standbys(&[&first], SOON).await;
-    wait_while!(count(&mut world, &first).await != 105, SOON, "{first} has not what {second} has\n{}", world.logs());
 }

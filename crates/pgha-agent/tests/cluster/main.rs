@@ -97,8 +97,13 @@ async fn two_members_with(change: impl Fn(&str) -> String) -> (World, String, St
 }
 
 async fn count(world: &mut World, name: &str) -> i64 {
-    let client = world.member(name).connect().await.unwrap();
-    client.query_one("SELECT count(*) FROM worms", &[]).await.unwrap().get(0)
+    try_count(world, name).await.unwrap()
+}
+
+/// For a member that may be restarting.
+async fn try_count(world: &mut World, name: &str) -> Result<i64, tokio_postgres::Error> {
+    let client = world.member(name).connect().await?;
+    Ok(client.query_one("SELECT count(*) FROM worms", &[]).await?.get(0))
 }
 
 async fn make_worms(world: &mut World, primary: &str, rows: usize) {
