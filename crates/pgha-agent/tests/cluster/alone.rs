@@ -1,6 +1,6 @@
 //! A member that starts while it cannot learn who the leader is.
 
-use super::{SOON, count, make_worms, two_members};
+use super::{SOON, count, make_worms, try_count, two_members};
 use crate::world;
 
 /// It has rows that nobody received, and the archive has the timeline of the next primary, which begins before them. Postgres would replay
