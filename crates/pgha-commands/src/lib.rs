@@ -1,6 +1,7 @@
 //! What the installer asks of `pgha-agent task` on a host, and the answers. Both sides are always of the same build.
 
 pub mod adopt;
+pub mod behavior;
 pub mod bundle;
 mod envelope;
 pub mod measure;

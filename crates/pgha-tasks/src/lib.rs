@@ -4,6 +4,7 @@
 //!
 //! ```text
 //!  task            serves the installer's typed requests
+//!  behavior        what the comparison before a move asks of a host
 //!  adopt           surveys and controls the source of an adoption
 //!  host            what pgha's units run beside ZooKeeper, HAProxy, keepalived and PostgreSQL
 //!  measure         the disks and the network of a host
@@ -18,6 +19,7 @@
 
 mod adopt;
 pub mod backup;
+mod behavior;
 pub mod host;
 pub mod major;
 mod measure;

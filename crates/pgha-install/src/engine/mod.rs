@@ -1,6 +1,7 @@
 //! Plans a change, rolls it out between health gates, and verifies the result.
 
 pub(crate) mod apply;
+pub(crate) mod behavior;
 pub(crate) mod command;
 pub(crate) mod control;
 pub(crate) mod databases;

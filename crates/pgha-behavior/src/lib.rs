@@ -1,0 +1,10 @@
+//! Whether a database behaves the same after a move: an adoption, a site switchover, a major upgrade or a new member.
+//!
+//! Each topic has the questions for both sides, their answers, and the comparison. The crate does no I/O.
+
+mod difference;
+pub mod logins;
+pub mod outside;
+pub mod settings;
+
+pub use difference::{Difference, Name};

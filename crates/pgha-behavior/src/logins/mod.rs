@@ -1,0 +1,1 @@
+//! Who may log in, from where, to what and how.

@@ -1,0 +1,1 @@
+//! The effective settings, the environment, and the durability of a commit.

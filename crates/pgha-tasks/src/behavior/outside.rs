@@ -1,0 +1,1 @@
+//! What the catalogs refer to outside the data directory.
