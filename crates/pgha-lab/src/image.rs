@@ -69,6 +69,18 @@ const OFFERED: [&str; 28] = [
     "zookeeper",
     "zstd",
 ];
+/// Large dependencies that Debian 13's hosts have already, because most groups run there and each member would unpack them.
+/// The other releases show that the installer needs none of them in advance.
+const UNPACKED_ONCE: [&str; 8] = [
+    "default-jre-headless",
+    "libguava-java",
+    "libicu76",
+    "libjackson2-databind-java",
+    "libjetty9-extra-java",
+    "libllvm19",
+    "libnetty-java",
+    "perl",
+];
 /// What hosts with Debian testing can install beyond that.
 const OFFERED_BY_TESTING: [&str; 8] =
     ["firewalld", "needrestart", "patroni", "python3-kazoo", "rust-coreutils", "sudo-rs", "ufw", "unattended-upgrades"];
@@ -139,7 +151,10 @@ impl Recipe {
         }
         match release {
             Debian::Bookworm => {}
-            Debian::Trixie => recipe.hooks = &[PREVIOUS, CUSTOMISE],
+            Debian::Trixie => {
+                recipe.included.extend(UNPACKED_ONCE);
+                recipe.hooks = &[MANUALS, PREVIOUS, CUSTOMISE];
+            }
             Debian::NoApt => {
                 recipe.included.extend(PREINSTALLED);
                 recipe = Self { kind: "noapt", offered: Vec::new(), hooks: &[MANUALS, CUSTOMISE, NO_APT], ..recipe };
