@@ -50,12 +50,14 @@ pub struct Difference {
     pub what: String,
     /// How to keep the present behavior.
     pub remedy: String,
+    /// The move would fail, so it cannot be accepted.
+    pub is_fatal: bool,
 }
 
 impl Difference {
     /// See [`Name::new`] for `kind` and `subject`.
     pub fn new(kind: &'static str, subject: &str, what: impl Into<String>, remedy: impl Into<String>) -> Self {
-        Self { name: Name::new(kind, subject), what: what.into(), remedy: remedy.into() }
+        Self { name: Name::new(kind, subject), what: what.into(), remedy: remedy.into(), is_fatal: false }
     }
 }
 
