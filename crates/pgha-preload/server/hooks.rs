@@ -1,7 +1,7 @@
 //! Connects PostgreSQL's hooks to the modules that handle them.
 
-use crate::postgres::{self, Hooks, Signal, TransactionEvent};
-use crate::{commit, environment, network, new_database, output, phase, replication};
+use crate::postgres::{self, Hooks, Signal, TransactionEvent, Worker};
+use crate::{commit, environment, network, new_database, output, phase, replication, workers};
 
 pub(crate) struct Library;
 
@@ -9,6 +9,10 @@ impl Hooks for Library {
     fn server_starts() {
         phase::begin();
         postgres::define_parameter(environment::PARAMETER, environment::REVISION);
+    }
+
+    fn worker_starts(worker: &Worker) {
+        workers::admit(worker);
     }
 
     fn transaction(event: TransactionEvent) {

@@ -23,5 +23,6 @@ mod postgres;
 mod replication;
 mod slot;
 mod wait;
+mod workers;
 
 postgres::on_load!(hooks::Library);

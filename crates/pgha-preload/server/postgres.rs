@@ -27,6 +27,9 @@ compile_error!("the C structures are declared for Linux on x86_64 and aarch64");
 pub(crate) trait Hooks {
     /// In the postmaster, before it has children.
     fn server_starts();
+    /// In a new background worker, before any of its own code. It is in no list of processes yet, holds no lock, and has its
+    /// signals blocked.
+    fn worker_starts(worker: &Worker);
     fn transaction(event: TransactionEvent);
     /// In a signal handler, after [`intercept_signals`].
     fn signal(signal: Signal, is_shutdown: bool) -> bool;
@@ -129,6 +132,27 @@ struct Slot {
     persistency: c_int,
 }
 
+/// The beginning of `BackgroundWorker`.
+#[repr(C)]
+pub(crate) struct Worker {
+    names: [[c_char; 96]; 2],
+    flags: c_int,
+    start_time: c_int,
+}
+
+impl Worker {
+    pub(crate) fn is_parallel(&self) -> bool {
+        const CLASS_PARALLEL: c_int = 0x10;
+        self.flags & CLASS_PARALLEL != 0
+    }
+
+    /// Such a worker cannot connect to a database.
+    pub(crate) fn starts_before_recovery(&self) -> bool {
+        const POSTMASTER_START: c_int = 0;
+        self.start_time == POSTMASTER_START
+    }
+}
+
 /// The beginning of `ErrorData`.
 #[derive(Clone, Copy)]
 #[repr(C)]
@@ -166,7 +190,7 @@ struct Rows {
 /// `struct sigaction`.
 #[derive(Default)]
 #[repr(C)]
-struct Action {
+pub(crate) struct Action {
     handler: usize,
     mask: [u64; 16],
     flags: c_int,
@@ -213,7 +237,7 @@ unsafe extern "C" {
     safe static SPI_tuptable: AtomicPtr<Rows>;
     safe static MyWalSnd: AtomicPtr<Sender>;
     safe static MyReplicationSlot: AtomicPtr<Slot>;
-    safe static MyBgworkerEntry: AtomicPtr<c_void>;
+    safe static MyBgworkerEntry: AtomicPtr<Worker>;
     safe static MyProcPort: AtomicPtr<c_int>;
     safe static WalReceiverFunctions: AtomicPtr<SendFeedback>;
     safe static SyncRepStandbyNames: AtomicPtr<c_char>;
@@ -290,7 +314,9 @@ unsafe extern "C" {
     safe fn geteuid() -> u32;
     safe fn raise(signal: c_int) -> c_int;
     safe fn clock_gettime(clock: c_int, time: &mut [i64; 2]) -> c_int;
-    fn sigaction(signal: c_int, new: Option<&Action>, old: Option<&mut Action>) -> c_int;
+    safe fn sigtimedwait(signals: &[u64; 16], info: Option<&mut [u64; 16]>, timeout: &[i64; 2]) -> c_int;
+    /// The C library's other name for `sigaction`, which [`on_load`] replaces.
+    fn __sigaction(signal: c_int, new: *const Action, old: *mut Action) -> c_int;
     fn getsockopt(socket: c_int, level: c_int, name: c_int, value: &mut [u32; 3], length: &mut u32) -> c_int;
     fn prctl(option: c_int, ...) -> c_int;
     fn mmap(address: Opaque, length: usize, protection: c_int, flags: c_int, file: c_int, offset: i64) -> Opaque;
@@ -343,7 +369,7 @@ fn server() -> &'static Server {
     SERVER.get().unwrap_or_else(|| std::process::abort())
 }
 
-/// Makes the dynamic linker call [`load`] before the server's `main`.
+/// Makes the dynamic linker call [`load`] before the server's `main`, and [`on_sigaction`] instead of `sigaction`.
 macro_rules! on_load {
     ($hooks:ty) => {
         // SAFETY: the section holds pointers to functions that need no arguments.
@@ -351,6 +377,17 @@ macro_rules! on_load {
         #[unsafe(link_section = ".init_array")]
         #[used]
         static LOAD: extern "C" fn() = $crate::postgres::load::<$hooks>;
+
+        // SAFETY: it has the signature of the function that it replaces.
+        #[expect(unsafe_code, reason = "PostgreSQL has no hook for the start of a background worker")]
+        #[unsafe(no_mangle)]
+        extern "C" fn sigaction(
+            signal: std::ffi::c_int,
+            new: *const $crate::postgres::Action,
+            old: *mut $crate::postgres::Action,
+        ) -> std::ffi::c_int {
+            $crate::postgres::on_sigaction::<$hooks>(signal, new, old)
+        }
     };
 }
 pub(crate) use on_load;
@@ -389,6 +426,23 @@ extern "C" fn start<H: Hooks>() {
     RegisterXactCallback(on_transaction::<H>, null_mut());
     CacheRegisterSyscacheCallback(0, on_cache_reset::<H>, 0);
     H::server_starts();
+}
+
+/// `SIGCHLD` is the last signal that `BackgroundWorkerMain` sets up, just before `InitProcess`. Every hook comes too late: only
+/// for a worker that connects to a database, and when it has locks and signal handlers of its own.
+pub(crate) fn on_sigaction<H: Hooks>(signal: c_int, new: *const Action, old: *mut Action) -> c_int {
+    const CHILD: c_int = 17;
+    static HAS_STARTED: AtomicBool = AtomicBool::new(false);
+    // SAFETY: it is null or this process's own copy, which lasts.
+    if let Some(worker) = unsafe { MyBgworkerEntry.load(Relaxed).as_ref() }
+        && signal == CHILD
+        && SERVER.get().is_some()
+        && !HAS_STARTED.swap(true, Relaxed)
+    {
+        H::worker_starts(worker);
+    }
+    // SAFETY: the arguments are passed on unchanged.
+    unsafe { __sigaction(signal, new, old) }
 }
 
 extern "C" fn on_transaction<H: Hooks>(event: c_int, _: Opaque) {
@@ -620,7 +674,7 @@ pub(crate) fn intercept_signals<H: Hooks>() {
         let mut action = Action::default();
         // SAFETY: the structure is the C library's. A value above `SIG_IGN` is a function, whose type `SA_SIGINFO` tells.
         unsafe {
-            sigaction(signal.number(), None, Some(&mut action));
+            __sigaction(signal.number(), null(), &raw mut action);
             if action.handler > 1 {
                 HANDLERS[signal as usize].get_or_init(|| match action.flags & WITH_INFO {
                     0 => Handler::Plain(transmute::<usize, extern "C" fn(c_int)>(action.handler)),
@@ -628,8 +682,9 @@ pub(crate) fn intercept_signals<H: Hooks>() {
                         Handler::WithInfo(transmute::<usize, extern "C" fn(c_int, &SignalInfo, Opaque)>(action.handler))
                     }
                 });
-                let handler = on_signal::<H> as *const () as usize;
-                sigaction(signal.number(), Some(&Action { handler, flags: action.flags | WITH_INFO, ..action }), None);
+                action.handler = on_signal::<H> as *const () as usize;
+                action.flags |= WITH_INFO;
+                __sigaction(signal.number(), &raw const action, null_mut());
             }
         }
     }
@@ -655,6 +710,26 @@ fn is_stopping() -> bool {
     let length = File::open("postmaster.pid").and_then(|mut file| file.read(&mut text));
     __errno_location().store(errno, Relaxed);
     !length.is_ok_and(|length| text[..length].trim_ascii_end().ends_with(b"ready"))
+}
+
+/// With signals blocked, waits for a reload of the configuration after which `is_over` holds. Returns `false` if this process must
+/// exit instead.
+pub(crate) fn await_reload(is_over: impl Fn() -> bool) -> bool {
+    const RELOAD: c_int = 1;
+    /// Between two checks of the postmaster, in seconds and nanoseconds.
+    const INTERVAL: [i64; 2] = [0, 50_000_000];
+    let (mut signals, terminate) = ([0; 16], Signal::Terminate.number());
+    signals[0] = 1 << (RELOAD - 1) | 1 << (terminate - 1);
+    loop {
+        match sigtimedwait(&signals, None, &INTERVAL) {
+            RELOAD if is_over() => break,
+            signal if signal == terminate || !PostmasterIsAliveInternal() => return false,
+            _ => {}
+        }
+    }
+    // It stays pending for the handler that this process installs later.
+    raise(RELOAD);
+    true
 }
 
 /// Sends a signal to this process.

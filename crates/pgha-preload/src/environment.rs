@@ -17,8 +17,11 @@ pub const LEASE_FILE: &str = "PGHA_LEASE_FILE";
 /// The environment variables with the roles that other members connect as. A standby needs their answers before it can confirm anything.
 pub const MEMBER_ROLES: [&str; 2] = ["PGHA_REPLICATION_ROLE", "PGHA_REWIND_ROLE"];
 
-/// The environment variable that is set for a restored or rehearsed copy, which holds no answers back.
+/// The environment variable that is set for a restored or rehearsed copy, which holds no answers back and runs no background workers.
 pub const IS_COPY: &str = "PGHA_IS_COPY";
+
+/// The last line of `pg_hba.conf` while a new major version admits no clients. Background workers wait until it is gone.
+pub const CLOSED: &str = "# Clients are admitted when the major upgrade releases them.\n";
 
 /// The environment variable with the path of a file. While that exists, new sessions and workers cannot use the network.
 pub const ISOLATION_FILE: &str = "PGHA_ISOLATION_FILE";

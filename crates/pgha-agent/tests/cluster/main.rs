@@ -58,6 +58,7 @@ mod topology;
 mod undeclared_slots;
 mod unlogged;
 mod versions;
+mod workers;
 mod world;
 
 use std::time::{Duration, Instant};

@@ -286,6 +286,30 @@ async fn a_logical_consumer_gets_every_row_once() {
 
 #[tokio::test]
 #[ignore = "needs two versions: cargo xtask test --long major"]
+async fn no_background_worker_starts_before_the_release() {
+    const LAUNCHERS: &str = "SELECT count(*)::text FROM pg_stat_activity WHERE backend_type ~ '^logical'";
+    let mut it = Staged::new().await;
+    let (primary, standby) = (it.primary.clone(), it.standby.clone());
+    it.begin(UpgradePhase::Starting).await;
+    // The release waits for it.
+    it.world.member(&standby).power_off();
+    let member = it.world.member(&primary);
+    let mut psql = place::as_postgres(&postgres_bin().join("psql"));
+    psql.args(["-XAt", "-c", LAUNCHERS, "-p", &member.postgres_port.to_string(), "-h"]).arg(member.dir.join("run"));
+    let mut launchers = || psql.output().ok().filter(|it| it.status.success()).map(|it| it.stdout);
+    wait_for!(launchers(), SOON, "{}", it.world.logs());
+    it.world.member(&primary).kill_agent();
+    it.world.member(&primary).start();
+    await_phase(&mut it.world, &primary, UpgradePhase::Starting).await;
+    assert_eq!(wait_for!(launchers(), SOON, "{}", it.world.logs()), b"0\n");
+    it.world.member(&standby).start();
+    await_phase(&mut it.world, RESERVE, UpgradePhase::Released).await;
+    it.world.await_primary(&[], SOON).await;
+    await_answer(&mut it.world, &primary, LAUNCHERS, "1").await;
+}
+
+#[tokio::test]
+#[ignore = "needs two versions: cargo xtask test --long major"]
 async fn a_logical_consumer_that_disconnects_during_the_shutdown_cancels() {
     assert!(!postgres_version().keeps_logical_replication(), "from this version, pg_upgrade checks the slots");
     let (mut it, consumer) = Staged::with_consumer().await;

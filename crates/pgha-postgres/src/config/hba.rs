@@ -5,11 +5,9 @@ use std::io;
 use pgha_core::diagnostics::finding::Finding;
 use pgha_core::observation::UpgradeStage;
 use pgha_core::postgres::hba;
+use pgha_preload::environment::CLOSED;
 
 use super::files::{ConfigFiles, HEADER, write_if_changed};
-
-/// The last line while a new major version admits no clients.
-const CLOSED: &str = "# Clients are admitted when the major upgrade releases them.\n";
 
 impl ConfigFiles {
     /// Lines of this member's configuration that PostgreSQL would refuse.

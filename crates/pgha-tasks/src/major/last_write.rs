@@ -25,7 +25,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const UNREQUESTED: Duration = Duration::from_millis(500);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Terminates the sessions that could write, including background workers.
+/// Terminates the sessions that could write, including background workers. The library lets no new worker start.
 const SAMPLE: &str = "
 SELECT json_build_object(
     'sessions', (SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity

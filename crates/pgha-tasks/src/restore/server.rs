@@ -47,6 +47,7 @@ const SETTINGS: [(&str, &str); 9] = [
     ("recovery_init_sync_method", "syncfs"),
     ("recovery_target_action", "pause"),
     ("restore_command", "sh ../fetch.sh %f \"%p\""),
+    // For a server that has started without the library.
     ("timescaledb.max_background_workers", "0"),
     // The first segment of a new timeline is archived only when the copy is the primary.
     ("wal_keep_size", "64MB"),

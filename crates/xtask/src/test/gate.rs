@@ -71,6 +71,7 @@ pub(super) const AGENT_TESTS: &[&str] = &[
     "topology::permanent_slots_survive_a_failover",
     "unlogged::the_primary_names_unlogged_tables_of_all_databases",
     "versions::the_agent_does_not_start_with_programs_or_data_of_another_version",
+    "workers::a_job_waits_until_clients_are_admitted_and_reaches_the_new_slot",
 ];
 
 /// Stops at the first failed stage.

@@ -14,7 +14,7 @@ use pgha_lab::release::Debian;
 use crate::{packages, shell};
 
 /// For the tests that run real servers, and scripts for hosts, on this machine.
-const SERVERS: [&str; 12] = [
+const SERVERS: [&str; 13] = [
     "curl",
     "default-jre-headless",
     "git",
@@ -25,6 +25,7 @@ const SERVERS: [&str; 12] = [
     "pgbackrest",
     "pgbouncer",
     "postgresql-15",
+    "postgresql-15-cron",
     "prometheus",
     "zookeeper",
 ];

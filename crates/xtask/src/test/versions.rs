@@ -54,7 +54,12 @@ const BY_VERSION: &[(u8, &str)] = &[
 const WITH_LIBRARY: [(&str, &str); 2] =
     [("pgha-tasks", "restore::clone::tests::"), ("pgha-install", "sql_objects::tests::a_new_database")];
 /// The tests of the major upgrade that depend on its two versions.
-const BY_PAIR: [&str; 3] = ["major::the_linked_standby", "major::the_indexes", "major::a_logical_consumer_gets"];
+const BY_PAIR: [&str; 4] = [
+    "major::the_linked_standby",
+    "major::the_indexes",
+    "major::a_logical_consumer_gets",
+    "major::no_background_worker",
+];
 
 /// A major version.
 pub(super) struct Postgres(u8);

@@ -48,9 +48,12 @@ pub(crate) fn many_tables(site: &Site<'_>) -> Result<String> {
     Ok(note)
 }
 
-/// `pg_upgrade` drops the slots of version 15. The consumer misses no row, and the linked standby gets the slot.
+/// `pg_upgrade` drops the slots of version 15. The consumer misses no row, not even that of a job that runs as soon as
+/// `pg_cron` starts, and the linked standby gets the slot.
 pub(crate) fn consumer(site: &Site<'_>) -> Result<String> {
     const SLOT: &str = "SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'cdc' AND NOT temporary";
+    const JOB: &str = "CREATE EXTENSION IF NOT EXISTS pg_cron;
+        SELECT cron.schedule('@reboot', $$INSERT INTO pgha_workload SELECT 'cron', 0, current_setting('server_version_num')::int / 10000$$)";
     begin_at_old(site)?;
     let server = superuser(site, BALANCER)?;
     let declare = |slot: &str| site.lab.host("db1")?.run(&format!("pghactl config set 'slots.cdc={slot}'"));
@@ -62,8 +65,11 @@ pub(crate) fn consumer(site: &Site<'_>) -> Result<String> {
         await_result(&superuser(site, standby)?, SLOT, "1")?;
     }
     await_standbys(site, 2)?;
+    query(&server, JOB)?;
     run(site, UPGRADE)?;
     let gap = clients.lap()?;
+    await_result(&server, "SELECT max(seq) FROM pgha_workload WHERE run = 'cron'", &NEW.to_string())?;
+    query(&server, "DROP EXTENSION pg_cron")?;
     for standby in site.cluster()?.await_roles(1, pgha_lab::faults::CONVERGED)?.replicas {
         await_result(&superuser(site, standby)?, SLOT, "1")?;
     }

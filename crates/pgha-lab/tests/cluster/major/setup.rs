@@ -20,7 +20,8 @@ pub(crate) fn install(site: &Site<'_>) -> Result<String> {
     declare(site, OLD)?;
     site.extend(
         "[pooler]\nroles_trust_each_other = true\n[postgres]\ntablespaces = ['/srv/cold']\n[postgres.parameters]\nwal_level = 'logical'\n\
-         shared_buffers = '128MB'\nmax_locks_per_transaction = 256\nshared_preload_libraries = 'pgaudit,pg_stat_statements'",
+         shared_buffers = '128MB'\nmax_locks_per_transaction = 256\nshared_preload_libraries = 'pgaudit,pg_stat_statements,pg_cron'\n\
+         'cron.database_name' = 'app'\n'cron.use_background_workers' = 'on'",
     )?;
     site.converge()?;
     on_primary(site, "psql --set=ON_ERROR_STOP=1", include_str!("shop.sql"))?;
@@ -29,7 +30,8 @@ pub(crate) fn install(site: &Site<'_>) -> Result<String> {
 
 /// Names this version in the inventory.
 pub(super) fn declare(site: &Site<'_>, version: u8) -> Result<()> {
-    site.extend(&format!("[cluster]\npostgres = {version}\n[postgres]\npackages = ['postgresql-{version}-pgaudit']"))
+    let packages = format!("['postgresql-{version}-pgaudit', 'postgresql-{version}-cron']");
+    site.extend(&format!("[cluster]\npostgres = {version}\n[postgres]\npackages = {packages}"))
 }
 
 pub(super) fn resize(site: &Site<'_>, scale: u32) -> Result<String> {

@@ -23,7 +23,7 @@ const SETTINGS: [(&str, &str); 11] = [
     ("log_destination", "stderr"),
     ("logging_collector", "off"),
     ("maintenance_work_mem", "128MB"),
-    // Preloaded libraries such as `pg_cron` are loaded, but can start no job.
+    // The library is beside the copy, whose file system may be mounted `noexec`.
     ("max_worker_processes", "0"),
     ("min_dynamic_shared_memory", "0"),
     ("restart_after_crash", "off"),

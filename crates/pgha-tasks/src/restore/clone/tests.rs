@@ -145,4 +145,6 @@ async fn no_database_of_a_clone_can_write_to_production() {
         assert!(options.contains("fetch_size=9") && !options.contains("hunter2"), "{options}");
     }
     assert_eq!(sql("postgres", "SELECT count(*) FROM orders").await.unwrap().trim(), "6");
+    let workers = sql("postgres", "SELECT backend_type FROM pg_stat_activity WHERE backend_type ~ '^logical'").await;
+    assert_eq!(workers.unwrap(), "");
 }
