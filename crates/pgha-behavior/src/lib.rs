@@ -5,6 +5,9 @@
 mod difference;
 pub mod logins;
 pub mod outside;
+pub mod release;
 pub mod settings;
+mod verdict;
 
 pub use difference::{Difference, Name};
+pub use verdict::{Differences, Verdict};

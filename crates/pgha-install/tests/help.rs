@@ -23,7 +23,7 @@ const SHOWN: [(&str, &str); 25] = [
     ("restore", "plan check yes rollback accept-host-key sudo-password-file programs json"),
     ("site", "accept-host-key sudo-password-file json"),
     ("site status", "accept-host-key sudo-password-file json"),
-    ("site switchover", "plan check yes force accept-host-key sudo-password-file json"),
+    ("site switchover", "plan check yes force accept-host-key sudo-password-file programs json"),
     ("site promote", "plan check yes accept-host-key sudo-password-file json"),
     ("site rejoin", "plan check yes accept-host-key sudo-password-file json"),
     ("adopt", ALL),

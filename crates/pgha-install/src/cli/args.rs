@@ -3,8 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Parser, Subcommand};
+use pgha_behavior::Name;
 use pgha_help::Generate;
 
+use crate::engine::behavior::Acceptance;
 use crate::operations::adopt::args::AdoptArgs;
 use crate::operations::drill::args::DrillArgs;
 use crate::operations::hosts::args::{DestroyArgs, RebootArgs, RemoveArgs, ReplaceArgs, RestartArgs};
@@ -121,6 +123,10 @@ pub(crate) struct Cli {
     /// Make this primary site forget the other site, which is destroyed or permanently lost
     #[arg(long)]
     pub(crate) unpair: bool,
+
+    /// Go ahead despite this difference in a new member's behavior; may be repeated
+    #[arg(long, value_name = "NAME")]
+    accept: Vec<Name>,
 
     /// Accept unknown host keys and record them; a changed key is still rejected
     #[arg(long, global = true)]
@@ -240,6 +246,19 @@ impl Cli {
             // clap rejects any other command line without an inventory.
             (Some(Verb::Init(_) | Verb::Schema | Verb::Generate(_)), _) | (None, None) => Path::new(""),
         }
+    }
+
+    pub(crate) fn acceptance(&self) -> Acceptance {
+        let names = match &self.verb {
+            None => &self.accept,
+            Some(Verb::Replace(arguments)) => &arguments.accept,
+            Some(Verb::Adopt(arguments)) => &arguments.accept,
+            Some(Verb::Site(SiteVerb::Switchover { accept, .. })) => accept,
+            Some(Verb::Upgrade { major, .. }) => &major.accept,
+            Some(Verb::Recover(_)) => return Acceptance::Waived,
+            Some(_) => return Acceptance::Unavailable,
+        };
+        Acceptance::Named(names.clone())
     }
 
     /// The verb's name in the hosts' run log.

@@ -71,6 +71,7 @@ fn options(cli: &Cli) -> Options {
             Some(Verb::Recover(ref arguments)) => !arguments.abandon_backups,
             Some(_) => false,
         },
+        acceptance: cli.acceptance(),
         json: cli.json,
         accept_host_key: cli.accept_host_key,
         sudo_password_file: cli.sudo_password_file.clone(),
@@ -127,7 +128,7 @@ async fn dispatch(context: &Context, cli: &Cli) -> Result<Outcome, CommandError>
             recover::command::run(context, &arguments.hosts, arguments.candidate.as_deref(), arguments.unpair).await
         }
         Some(Verb::Site(SiteVerb::Status(_))) => site::status_command::run(context).await,
-        Some(Verb::Site(SiteVerb::Switchover(_))) => site::switchover_command::run(context).await,
+        Some(Verb::Site(SiteVerb::Switchover { .. })) => site::switchover_command::run(context).await,
         Some(Verb::Site(SiteVerb::Promote(_))) => site::promote_command::run(context).await,
         Some(Verb::Site(SiteVerb::Rejoin(_))) => site::rejoin_command::run(context).await,
         Some(Verb::Adopt(arguments)) => adopt::command::run(context, arguments.goal()).await,

@@ -21,9 +21,10 @@ pub(super) fn shown(verb: &str, flag: Arg) -> Option<Arg> {
         "check" => connects || matches!(name, "programs" | "rollback"),
         "site" | "site status" => connects,
         "site promote" | "site rejoin" => changes_hosts || name == "yes",
-        "site switchover" => changes_hosts || matches!(name, "yes" | "force"),
         "destroy" => changes_hosts || matches!(name, "programs" | "force"),
-        "restart" | "reboot" | "drill" => changes_hosts || matches!(name, "programs" | "yes" | "force"),
+        "restart" | "reboot" | "drill" | "site switchover" => {
+            changes_hosts || matches!(name, "programs" | "yes" | "force")
+        }
         "restore" => changes_hosts || matches!(name, "programs" | "yes" | "rollback"),
         // The others apply the inventory, as an installation does.
         _ => true,

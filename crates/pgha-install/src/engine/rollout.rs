@@ -33,10 +33,7 @@ impl<'a> Rollout<'a> {
         let is_running = all.values().any(Facts::is_in_use);
         let find = |name: &str| cluster.hosts.iter().find(|host| host.name.as_str() == name).zip(all.get(name));
         // Such a member cannot stream before the leader has been changed. If it started earlier, no health gate would pass.
-        let joins = |plan: &HostPlan| {
-            let found = find(&plan.host).filter(|(host, facts)| host.is_member() && !registry::runs_agent(facts));
-            found.is_some_and(|(host, facts)| is_new(cluster, host, facts))
-        };
+        let joins = |plan: &HostPlan| find(&plan.host).is_some_and(|(host, facts)| is_joining(cluster, host, facts));
         for plan in plan.hosts.iter().filter(|host| host.items.iter().any(|item| item.phase < Phase::Cluster)) {
             let found = find(&plan.host);
             // The other hosts already reject such a host, so restarting its services disturbs nothing.
@@ -70,6 +67,11 @@ impl<'a> Rollout<'a> {
         rollout.agents = cluster.members().filter(is_expected).map(|host| host.endpoint(REST_PORT)).collect();
         rollout
     }
+}
+
+/// Whether a host becomes a member, and its agent does not run yet.
+pub(crate) fn is_joining(cluster: &Cluster, host: &Host, facts: &Facts) -> bool {
+    host.is_member() && !registry::runs_agent(facts) && is_new(cluster, host, facts)
 }
 
 /// Whether an installed member has an address that the others do not accept yet. It is stopped until they do.

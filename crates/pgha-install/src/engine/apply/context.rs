@@ -1,16 +1,18 @@
 //! What all parts of a run share: its plan, its hosts, and the reporting of stages and failures.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
+use crate::engine::behavior::Acceptance;
 use crate::engine::gates::CopyProgress;
 use crate::engine::interrupt::Interrupt;
 use crate::engine::outcome::Outcome;
-use crate::engine::plan::{HostPlan, Plan};
+use crate::engine::plan::{HostPlan, Item, Plan};
 use crate::host::facts::Facts;
 use crate::host::remote::Remote;
 use crate::output::Reporter;
 use crate::output::event::{Event, Failure};
-use crate::roles::{Blueprint, registry, upgrade_state};
+use crate::roles::{Blueprint, Phase, registry, upgrade_state};
 
 /// A run that has a plan.
 pub(crate) struct Run<'a> {
@@ -27,7 +29,10 @@ pub(crate) struct Run<'a> {
     pub(crate) force: bool,
     /// `--recreate`: dropped databases and schemas are created empty.
     pub(crate) recreates: bool,
+    pub(crate) acceptance: &'a Acceptance,
     pub(crate) copy_progress: CopyProgress,
+    /// The new members, once they have got their packages and files ahead of the other hosts.
+    pub(crate) prepared: OnceCell<Vec<String>>,
 }
 
 /// A host with its part of the plan.
@@ -73,6 +78,12 @@ impl<'a> Run<'a> {
     pub(crate) fn work(&self, plans: &[&'a HostPlan]) -> Vec<Work<'a>> {
         let remote = |plan: &HostPlan| self.remotes.iter().find(|remote| remote.host.name.as_str() == plan.host);
         plans.iter().filter_map(|plan| Some((remote(plan)?, *plan))).collect()
+    }
+
+    /// A host's changes of one phase, unless they were applied ahead of it.
+    pub(crate) fn due<'p>(&self, plan: &'p HostPlan, phase: Phase) -> Vec<&'p Item> {
+        let is_applied = phase == Phase::Prepare && self.prepared.get().is_some_and(|names| names.contains(&plan.host));
+        if is_applied { Vec::new() } else { plan.in_phase(phase).collect() }
     }
 
     /// Whether a host's agent was running when the run started.

@@ -7,6 +7,7 @@ use super::external_source;
 use super::migration::{forget_former_primary, start_former_primary, stop_and_replace};
 use super::rolling_change::{HOST_PHASES, rolling_change};
 use super::steps::{INTERRUPTED, apply_change, mark_restarts, write_manifest};
+use crate::engine::behavior::{Purpose, of_new_members};
 use crate::engine::control::{change_settings, mark_pause, pause_failover, resume_failover, unmark_pause};
 use crate::engine::databases::create_databases;
 use crate::engine::gates::await_zookeeper;
@@ -108,6 +109,7 @@ pub(crate) async fn complete<'a>(run: &Run<'a>, primary: &'a Remote<'a>) -> Resu
 async fn roll_out<'a>(run: &Run<'a>, rollout: &Rollout<'a>) -> Result<&'a Remote<'a>, Outcome> {
     let rolling = run.work(&rollout.rolling);
     Box::pin(open_firewalls(run)).await?;
+    Box::pin(prepare_new_members(run)).await?;
     in_parallel(run, &run.work(&rollout.undisturbed), &HOST_PHASES).await?;
     // A new ZooKeeper server joins before any other restarts, because it may replace a lost one. A member that the
     // others do not admit yet stops before them.
@@ -135,6 +137,18 @@ async fn roll_out<'a>(run: &Run<'a>, rollout: &Rollout<'a>) -> Result<&'a Remote
         resume_failover(primary).await.map_err(|failure| run.fail(failure))?;
     }
     Ok(primary)
+}
+
+/// Gives new members their packages and files, and compares their behavior with the cluster's before any other host depends
+/// on them. After a refusal they are still new, so the next run compares again.
+async fn prepare_new_members(run: &Run<'_>) -> Result<(), Outcome> {
+    let Some(comparison) = of_new_members(run.blueprint, run.remotes, run.facts) else { return Ok(()) };
+    let names: Vec<String> = comparison.new.iter().map(|(remote, _)| remote.name()).collect();
+    let work = run.work(&run.plan.hosts.iter().filter(|plan| names.contains(&plan.host)).collect::<Vec<_>>());
+    run.judge(&join_all(work.iter().map(|work| mark_restarts(*work, &HOST_PHASES))).await)?;
+    apply_phase(run, Phase::Prepare, &work).await?;
+    run.prepared.get_or_init(|| names);
+    Box::pin(comparison.run(Purpose::Move, run.acceptance, run.reporter)).await.map_err(|failure| run.fail(failure))
 }
 
 /// Opens the ports of all hosts before anything else, because new and moved ZooKeeper servers must reach them for a quorum.
@@ -167,7 +181,7 @@ pub(crate) async fn in_parallel<'a>(run: &Run<'a>, hosts: &[Work<'a>], phases: &
 }
 
 async fn apply_phase<'a>(run: &Run<'a>, phase: Phase, hosts: &[Work<'a>]) -> Result<(), Outcome> {
-    let with_work = hosts.iter().copied().filter(|(_, plan)| plan.in_phase(phase).next().is_some());
+    let with_work = hosts.iter().copied().filter(|(_, plan)| !run.due(plan, phase).is_empty());
     let mut others: Vec<Work<'a>> = with_work.collect();
     if others.is_empty() {
         return Ok(());

@@ -20,7 +20,7 @@ pub(super) const INTERRUPTED: &str = "not started: the run was interrupted";
 impl Run<'_> {
     /// Applies a host's changes of one phase.
     pub(crate) async fn host(&self, phase: Phase, remote: &Remote<'_>, plan: &HostPlan) -> Result<(), Failure> {
-        for item in plan.in_phase(phase) {
+        for item in self.due(plan, phase) {
             if needs_passphrase(&item.id, self.blueprint, self.facts) {
                 let saved = self.blueprint.secrets.confirm_passphrase();
                 saved.map_err(|error| remote.failure("save the secrets file", error.to_string()))?;

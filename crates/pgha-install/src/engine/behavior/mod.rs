@@ -1,20 +1,15 @@
-//! Compares the behavior of both sides before a move.
+//! Compares the behavior of both sides before a move, while the old one still serves.
 
+mod acceptance;
+mod comparison;
 mod logins;
+mod new_members;
 mod outside;
+mod release;
 mod settings;
 mod sides;
 
-use pgha_behavior::Difference;
-
-pub(crate) use self::sides::Move;
-use crate::output::event::Failure;
-
-/// Carries over what can be, and returns the rest.
-pub(crate) async fn differences(it: &Move<'_>) -> Result<Vec<Difference>, Failure> {
-    // Libraries and dictionaries may need the environment, which is carried over with the settings.
-    let mut all = Box::pin(settings::differences(it)).await?;
-    all.extend(Box::pin(outside::differences(it)).await?);
-    all.extend(Box::pin(logins::differences(it)).await?);
-    Ok(all)
-}
+pub(crate) use acceptance::{Acceptance, Purpose};
+pub(crate) use comparison::{Comparison, Place, not_yet};
+pub(crate) use new_members::of_new_members;
+pub(crate) use sides::{Kind, Manager};

@@ -1,14 +1,22 @@
 //! Both sides of a move, in the same terms for each operation.
 
+use std::time::Duration;
+
+use pgha_behavior::release::Release;
 use pgha_commands::adopt::survey::Postmaster;
 use pgha_core::postgres::version::PgVersion;
 use pgha_inventory::SourceHost;
 use pgha_inventory::model::Cluster;
+use pgha_ssh::quote;
 
 use crate::credentials::secrets::Secrets;
 use crate::host::remote::Remote;
-use crate::host::sql::Psql;
+use crate::host::sql::{AS_POSTGRES, Psql};
 use crate::output::Reporter;
+use crate::output::event::Failure;
+
+pub(super) const STEP: &str = "compare the behavior";
+pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A move whose old side still serves.
 pub(crate) struct Move<'a> {
@@ -41,7 +49,7 @@ pub(crate) enum Manager<'a> {
     Source(&'a SourceHost),
 }
 
-/// The server that serves now: a primary, or the leader of a standby cluster that gets a new member.
+/// The server that serves now: a primary, except that a new member may be compared with a standby.
 pub(crate) struct Old<'a> {
     pub(crate) remote: &'a Remote<'a>,
     pub(crate) manager: Manager<'a>,
@@ -63,4 +71,10 @@ pub(crate) struct New<'a> {
     pub(crate) bin_dir: String,
     /// The standby that already runs here with this manager and this version.
     pub(crate) standby: Option<Postmaster>,
+}
+
+/// `None` if the programs, or the user `postgres`, are missing.
+pub(super) async fn installed_release(remote: &Remote<'_>, bin_dir: &str) -> Result<Option<Release>, Failure> {
+    let command = format!("cd / && {} {}/postgres --version", AS_POSTGRES.join(" "), quote(bin_dir));
+    Ok(Release::parse(&remote.run(STEP, &command, &[], TIMEOUT).await?.stdout))
 }

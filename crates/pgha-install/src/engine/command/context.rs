@@ -11,6 +11,7 @@ use pgha_ssh::{Keyring, Session, SshError, Trust, known_hosts};
 use super::error::CommandError;
 use super::prompts::{Answer, Prompts};
 use super::unmigrated::require_migrated;
+use crate::engine::behavior::Acceptance;
 use crate::engine::interrupt::Interrupt;
 use crate::engine::outcome::Outcome;
 use crate::engine::stages::{self, Hosts, RunOptions};
@@ -37,6 +38,7 @@ pub(crate) struct Options {
     pub(crate) recreates: bool,
     /// `remove` and `replace` without `--abandon-backups`: the run must not shorten the recovery window.
     pub(crate) keeps_backups: bool,
+    pub(crate) acceptance: Acceptance,
     pub(crate) json: bool,
     pub(crate) accept_host_key: bool,
     pub(crate) sudo_password_file: Option<PathBuf>,
@@ -134,6 +136,7 @@ impl Context {
             original: self.original.get().map(|text| &**text),
             rolls_back: self.options.rolls_back,
             recreates: self.options.recreates,
+            acceptance: &self.options.acceptance,
             interrupt: &self.interrupt,
         }
     }

@@ -3,6 +3,7 @@
 use super::context::Context;
 use super::error::CommandError;
 use crate::engine::apply::sequence::apply_and_verify;
+use crate::engine::behavior::of_new_members;
 use crate::engine::outcome::Outcome;
 use crate::engine::stages::{self, Confirmation, MAX_PASSES};
 use crate::roles::Blueprint;
@@ -51,6 +52,10 @@ async fn run_passes(
             stages::read_catalog(hosts, &mut facts).await?;
             let mut plan = stages::plan(hosts, &facts)?;
             stages::probe_ports(hosts, &facts, &plan).await?;
+            let comparison = of_new_members(blueprint, &hosts.remotes, &facts);
+            if let Some(comparison) = comparison.filter(|_| context.options.read_only) {
+                stages::list_differences(hosts, &facts, comparison).await?;
+            }
             stages::show_plan(hosts, &facts, &mut plan).await?;
             confirmation.require(hosts, &facts, &plan)?;
             apply_and_verify(&stages::begin_apply(hosts, &facts, &plan).await?).await?;

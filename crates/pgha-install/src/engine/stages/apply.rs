@@ -1,5 +1,6 @@
 //! Saves what a later run needs if this one is interrupted, before the first change is applied.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
@@ -31,7 +32,7 @@ pub(crate) async fn begin_apply<'a>(
     let entry = run_log::entry(options.operator, options.verb);
     hosts.require_all(join_all(remotes.iter().map(|remote| record_start(remote, blueprint, plan, &entry))).await)?;
     Box::pin(history::record(hosts, facts, &entry)).await?;
-    let RunOptions { interrupt, operator: owner, force, recreates, .. } = options;
+    let RunOptions { interrupt, operator: owner, force, recreates, acceptance, .. } = options;
     Ok(Run {
         blueprint,
         reporter,
@@ -42,7 +43,9 @@ pub(crate) async fn begin_apply<'a>(
         owner,
         force,
         recreates,
+        acceptance,
         copy_progress: CopyProgress::default(),
+        prepared: OnceCell::new(),
     })
 }
 

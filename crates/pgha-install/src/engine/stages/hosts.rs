@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use crate::engine::behavior::Acceptance;
 use crate::engine::interrupt::Interrupt;
 use crate::engine::outcome::Outcome;
 use crate::engine::workflow::{Identity, Step, Store, WorkflowRun};
@@ -29,6 +30,7 @@ pub(crate) struct RunOptions<'a> {
     pub(crate) rolls_back: bool,
     /// `--recreate`: dropped databases and schemas are created empty.
     pub(crate) recreates: bool,
+    pub(crate) acceptance: &'a Acceptance,
     pub(crate) interrupt: &'a Interrupt,
 }
 

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use pgha_behavior::Name;
 
 use super::task::Goal;
 
@@ -33,6 +34,10 @@ pub(crate) struct AdoptArgs {
     /// Give up the way back after a cutover; no data is deleted
     #[arg(long)]
     finish: bool,
+
+    /// Go ahead despite this difference in behavior; may be repeated
+    #[arg(long, value_name = "NAME", conflicts_with = "finish")]
+    pub(crate) accept: Vec<Name>,
 }
 
 impl AdoptArgs {

@@ -6,8 +6,8 @@ use pgha_core::wire::Mode;
 
 use super::situation::{Server, Situation, no_primary};
 use super::task::Task::{
-    Apply, Attach, Backup, CheckSlots, Detach, Follow, Forget, GetReady, Install, Prepare, Retire, Return, Revive,
-    StandBy, Switch, SwitchToHead,
+    Apply, Attach, Backup, CheckSlots, Compare, Detach, Follow, Forget, GetReady, Install, Prepare, Retire, Return,
+    Revive, StandBy, Switch, SwitchToHead,
 };
 use super::task::{Goal, Task, Way};
 use crate::output::event::{Failure, refusal};
@@ -52,7 +52,7 @@ fn promoted(goal: Goal, now: &Situation) -> Result<Vec<Task>, Failure> {
     Ok(match goal {
         Goal::Prepare => vec![Apply, Follow],
         Goal::Cutover => vec![Follow, Apply, Backup],
-        Goal::Back => vec![Follow, Return, Attach, StandBy],
+        Goal::Back => vec![Follow, Compare, Return, Attach, StandBy],
         Goal::Finish => vec![Backup, Retire, Forget],
     })
 }
@@ -71,8 +71,8 @@ fn not_promoted(goal: Goal, now: &Situation) -> Result<Vec<Task>, Failure> {
         }
         (Goal::Finish, _) => Err(no_cutover()),
         (_, false) if !serves => Err(refusal(format!("{} does not run as a primary", head.name), "start the source")),
-        (Goal::Prepare, false) => Ok(vec![Prepare, Install]),
-        (Goal::Cutover, false) => Ok(cutover(&[Prepare, Install, GetReady, Detach])),
+        (Goal::Prepare, false) => Ok(vec![Prepare, Install, Compare]),
+        (Goal::Cutover, false) => Ok(cutover(&[Prepare, Install, GetReady, Compare, Detach])),
         (Goal::Back, false) => Ok(Vec::new()),
         (Goal::Prepare, true) => Err(interrupted()),
         (Goal::Cutover, true) if now.replayed_token().is_some() => Ok(cutover(&[])),
@@ -105,9 +105,9 @@ fn in_place(goal: Goal, now: &Situation, force: bool) -> Result<Vec<Task>, Failu
         &[]
     };
     match goal {
-        Goal::Prepare if undo.is_empty() => Ok(vec![Install]),
+        Goal::Prepare if undo.is_empty() => Ok(vec![Install, Compare]),
         Goal::Prepare => Err(interrupted()),
-        Goal::Cutover => Ok([undo, &[Install, GetReady, Detach, Switch, Apply]].concat()),
+        Goal::Cutover => Ok([undo, &[Install, Compare, GetReady, Detach, Switch, Apply]].concat()),
         Goal::Back => Ok([undo, &[StandBy]].concat()),
         Goal::Finish => Err(no_cutover()),
     }
@@ -136,7 +136,9 @@ fn linked(goal: Goal, now: &Situation, force: bool) -> Result<Vec<Task>, Failure
             return Err(refusal(cause, "make it a standby again"));
         }
     }
-    let back = |first: &[Task]| [first, &[Return, Revive, Attach, StandBy]].concat();
+    // The way back is also the repair of a cluster without a primary, and the undo of an incomplete cutover.
+    let compare: &[Task] = if head.has(Mark::Complete) && now.serving().is_some() { &[Compare] } else { &[] };
+    let back = |first: &[Task]| [compare, first, &[Return, Revive, Attach, StandBy]].concat();
     match (goal, now.emptied()) {
         (Goal::Finish, _) if is_finished || head.has(Mark::Complete) => Ok(vec![Retire]),
         (Goal::Finish, _) => Err(no_cutover()),

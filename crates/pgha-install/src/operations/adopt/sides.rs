@@ -77,6 +77,9 @@ pub(super) trait Sides {
     /// Refuses whatever blocks the adoption, and changes no host. The source's manager must be running.
     async fn check(&self) -> Result<Findings, CommandError>;
 
+    /// Compares the behavior of `primary` with that of the other side. Fails if a difference stops the move.
+    async fn compare(&self, primary: &str) -> Result<(), Failure>;
+
     async fn run(&self, job: Job) -> Result<Outcome, CommandError>;
 
     /// A model needs no real time.

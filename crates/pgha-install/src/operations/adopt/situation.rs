@@ -128,6 +128,12 @@ impl Situation {
         }
     }
 
+    /// The name of the primary, on whichever side.
+    pub(super) fn serving(&self) -> Option<&str> {
+        let server = self.servers.iter().find(|it| it.activity == Activity::Primary);
+        server.map(|it| it.name.as_str()).or_else(|| self.site.primary().map(|(member, _)| member.name()))
+    }
+
     fn newest(&self) -> Option<Timeline> {
         self.servers.iter().filter_map(|server| server.newest).max()
     }

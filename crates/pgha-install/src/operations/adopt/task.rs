@@ -36,6 +36,8 @@ pub(super) enum Way {
 pub(super) enum Task {
     Prepare,
     Install,
+    /// Compares the behavior of both sides. It is planned only while the old side serves under its own manager.
+    Compare,
     /// The part of the cutover that needs no outage.
     GetReady,
     Detach,
@@ -62,6 +64,7 @@ impl Task {
         match self {
             Self::Prepare => "prepare the source",
             Self::Install => either("install the standby cluster", "install pgha beside the source"),
+            Self::Compare => "compare the behavior",
             Self::GetReady => either("wait until the cluster can take over", "start pgha's services"),
             Self::Detach => either("take the source from its manager", "stop the source's manager"),
             Self::Switch => either("stop the source and promote the cluster", "start PostgreSQL under pgha"),

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use pgha_behavior::Name;
 use pgha_inventory::Role;
 
 #[derive(Debug, Args)]
@@ -73,6 +74,10 @@ pub(crate) struct ReplaceArgs {
     /// Its address on the cluster network, if different
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) cluster_address: Option<String>,
+
+    /// Go ahead despite this difference in behavior; may be repeated
+    #[arg(long, value_name = "NAME")]
+    pub(crate) accept: Vec<Name>,
 
     /// Go ahead even if no other repository can restore a part of the recovery window
     #[arg(long)]

@@ -1,6 +1,7 @@
 //! The arguments of `pgha-install upgrade --major`, and its help text.
 
 use clap::Args;
+use pgha_behavior::Name;
 
 use super::plan::Goal;
 use super::request::Request;
@@ -16,7 +17,7 @@ EXAMPLES
 For --major, change `postgres` in the inventory first. After an interruption,
 run the same command again. See docs/guides/major-upgrade.md.";
 
-const FORWARD: [&str; 6] = ["rehearse", "reserve", "no_reserve", "query", "database", "accept_losses"];
+const FORWARD: [&str; 7] = ["rehearse", "reserve", "no_reserve", "query", "database", "accept_losses", "accept"];
 
 #[derive(Debug, Args)]
 #[group(conflicts_with = "hosts")]
@@ -48,6 +49,9 @@ pub(crate) struct MajorArgs {
     /// Upgrade although the checks report that something is lost
     #[arg(long, requires = "major")]
     accept_losses: bool,
+    /// Go ahead despite this difference in behavior; may be repeated
+    #[arg(long, value_name = "NAME", requires = "major")]
+    pub(crate) accept: Vec<Name>,
 }
 
 impl MajorArgs {

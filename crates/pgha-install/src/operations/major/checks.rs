@@ -13,6 +13,7 @@ use super::backups;
 use super::command::run_statement;
 use super::selection::{Reserve, Selection, Standby};
 use crate::engine::apply::HEALTH_BEFORE;
+use crate::engine::behavior::{Comparison, Kind, Manager};
 use crate::engine::gates::{CopyProgress, await_healthy, await_member, check_archiver, member_findings};
 use crate::engine::outcome::Outcome;
 use crate::engine::restore_command::read_copies;
@@ -23,7 +24,7 @@ use crate::output::event::{Failure, refusal};
 use crate::resource::ChangeKind;
 use crate::roles::postgres::has_current_passwords;
 use crate::roles::postgres::names::{AGENT_BINARY, AGENT_UNIT, GUARD_BINARY, GUARD_UNIT, PGHACTL, REHEARSAL_UNIT};
-use crate::roles::{changes_timing, pgbackrest};
+use crate::roles::{Blueprint, changes_timing, pgbackrest};
 
 const APPLY_FIRST: &str =
     "run `pgha-install INVENTORY` with the cluster's current `postgres` and packages in the inventory first";
@@ -112,6 +113,14 @@ async fn require_archive(hosts: &Hosts<'_>, running: PgVersion) -> Result<(), Fa
         return Err(refusal(finding.text, finding.advice));
     }
     backups::require(hosts).await
+}
+
+/// The primary as it runs, against each member with the new version.
+pub(crate) async fn comparison<'a>(hosts: &'a Hosts<'a>) -> Result<Comparison<'a>, Outcome> {
+    let Blueprint { cluster, secrets, .. } = hosts.blueprint;
+    let (manager, old) = (Manager::Pgha { cluster, secrets }, primary(hosts).await.map_err(|it| hosts.fail(it))?);
+    let new = hosts.members().map(|remote| (remote, manager)).collect();
+    Ok(Comparison { kind: Kind::MajorUpgrade, cluster, old: (old, manager), new })
 }
 
 /// Requires healthy members, and gives each its part.

@@ -81,6 +81,9 @@ async fn inspect(
             hosts.remark(format!("the previous attempt was {phase}: {why}"));
         }
         checks::require_ready(agents, &facts, situation.running).await?;
+        if hosts.options.read_only {
+            stages::list_differences(hosts, &facts, checks::comparison(hosts).await?).await?;
+        }
     }
     Ok((tasks, situation))
 }

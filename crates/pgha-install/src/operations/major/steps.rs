@@ -12,6 +12,7 @@ use super::plan::{Goal, Task};
 use super::request::Request;
 use super::selection::Selection;
 use super::{backups, checks, configure, phases, rehearsal, staging};
+use crate::engine::behavior::Purpose;
 use crate::engine::command::context::Context;
 use crate::engine::outcome::Outcome;
 use crate::engine::stages::Hosts;
@@ -69,7 +70,14 @@ impl<'a> Upgrade<'a> {
         if self.hosts.options.interrupt.is_requested() { Err(self.stop("interrupted")) } else { Ok(()) }
     }
 
+    async fn compare(&self) -> Result<(), Outcome> {
+        let (hosts, comparison) = (self.hosts, checks::comparison(self.hosts).await?);
+        let purpose = if self.request.goal == Goal::Rehearse { Purpose::Preview } else { Purpose::Move };
+        Box::pin(comparison.run(purpose, hosts.options.acceptance, hosts.reporter)).await.map_err(|it| hosts.fail(it))
+    }
+
     async fn rehearse(&mut self) -> Result<(), Outcome> {
+        self.compare().await?;
         let Request { goal, query, database, accepts_losses, .. } = self.request;
         // A rehearsal alone loses nothing.
         let (to, accepts_losses) = (self.hosts.blueprint.cluster.version, *accepts_losses || *goal == Goal::Rehearse);
@@ -90,6 +98,7 @@ impl<'a> Upgrade<'a> {
             self.outage.duration().as_secs_f64()
         );
         self.confirm(&[vec![outage], selection.consequences()].concat())?;
+        self.compare().await?;
         rehearsal::check(hosts, self.request.accepts_losses).await?;
         // A revert before the first client keeps a data directory without commits, which staging does not replace.
         let earlier = self.agents.record().await.map_err(|it| hosts.fail(it))?;

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use pgha_behavior::Name;
 
 pub(crate) const HELP: &str = "\
 EXIT STATUS
@@ -29,7 +30,14 @@ pub(crate) enum SiteVerb {
     Status(SiteArgs),
     /// Make this site the primary site without losing a commit; the other site follows it
     #[command(after_help = HELP)]
-    Switchover(SiteArgs),
+    Switchover {
+        #[command(flatten)]
+        site: SiteArgs,
+
+        /// Go ahead despite this difference in behavior; may be repeated
+        #[arg(long, value_name = "NAME")]
+        accept: Vec<Name>,
+    },
     /// Make this site the primary site after its source is lost; commits that it lacks are lost
     #[command(after_help = HELP)]
     Promote(SiteArgs),
@@ -47,14 +55,14 @@ pub(crate) struct SiteArgs {
 
 impl SiteVerb {
     pub(crate) fn inventory(&self) -> &Path {
-        let (Self::Status(site) | Self::Switchover(site) | Self::Promote(site) | Self::Rejoin(site)) = self;
+        let (Self::Status(site) | Self::Switchover { site, .. } | Self::Promote(site) | Self::Rejoin(site)) = self;
         &site.inventory
     }
 
     pub(crate) fn name(&self) -> &'static str {
         match self {
             Self::Status(_) => "site status",
-            Self::Switchover(_) => "site switchover",
+            Self::Switchover { .. } => "site switchover",
             Self::Promote(_) => "site promote",
             Self::Rejoin(_) => "site rejoin",
         }

@@ -1,5 +1,5 @@
-//! The start of every `site` command: connects to the members and balancers of both sites at once. It needs neither facts
-//! nor binaries, and goes on without the hosts that it cannot reach.
+//! The start of every `site` command: connects to the members and balancers of both sites at once. It needs no facts,
+//! and goes on without the hosts that it cannot reach.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

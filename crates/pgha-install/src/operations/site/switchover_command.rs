@@ -10,12 +10,15 @@ use super::collations::{CollationCheck, REFRESH};
 use super::connect::with_sites;
 use super::run::SiteRun;
 use super::switchover::{self, Circumstances};
+use crate::engine::behavior::{Comparison, Kind, Manager, Purpose};
 use crate::engine::command::context::Context;
 use crate::engine::command::error::CommandError;
 use crate::engine::command::unfinished_adoption::require_finished;
 use crate::engine::outcome::Outcome;
-use crate::engine::site::state::{Plan, Sites};
+use crate::engine::site::agents::SiteHosts;
+use crate::engine::site::state::{Plan, Site, Sites};
 use crate::engine::workflow::{Evidence, Identity, Step, Store, Workflow, WorkflowRun};
+use crate::host::agents::members;
 
 const DEMOTE: &str = "demote the primary site";
 const PROMOTE: &str = "wait for the new primary";
@@ -47,6 +50,9 @@ async fn switch_over(mut run: SiteRun<'_>) -> Result<Outcome, Outcome> {
     if let Some(check) = due {
         compare_collations(&run, check).await?;
     }
+    if matches!(plan, Plan::Request(..)) {
+        Box::pin(compare_behavior(&run, &sites)).await?;
+    }
     let steps = steps(&plan, collations.is_some());
     let mut planned = WorkflowRun::plan(store, reporter, options.operator, identity, steps).await;
     run.confirm(&plan, &planner).await?;
@@ -72,6 +78,21 @@ async fn circumstances(run: &mut SiteRun<'_>) -> Circumstances {
         None => (None, None),
     };
     Circumstances { force: run.options.force, unlogged, restore, is_strict }
+}
+
+async fn compare_behavior(run: &SiteRun<'_>, sites: &Sites) -> Result<(), Outcome> {
+    let primary = sites.other.as_ref().and_then(Site::primary);
+    let Some((other, (primary, _))) = run.other.as_ref().zip(primary) else { return Ok(()) };
+    let Some(old) = other.hosts.remotes.iter().find(|it| it.name() == primary.name()) else { return Ok(()) };
+    let SiteHosts { cluster, secrets, remotes, .. } = run.own.hosts;
+    let comparison = Comparison {
+        kind: Kind::SiteSwitchover,
+        cluster,
+        old: (old, Manager::Pgha { cluster: other.hosts.cluster, secrets: other.hosts.secrets }),
+        new: members(remotes).map(|remote| (remote, Manager::Pgha { cluster, secrets })).collect(),
+    };
+    let purpose = if run.options.read_only { Purpose::Plan } else { Purpose::Move };
+    comparison.run(purpose, run.options.acceptance, run.reporter).await.map_err(|it| run.fail(it))
 }
 
 async fn compare_collations(run: &SiteRun<'_>, check: &CollationCheck<'_>) -> Result<(), Outcome> {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use pgha_client::{Client, ClientError};
-use pgha_commands::adopt::{self, Action, Change, Inspect, Manager, SlotCopy, State};
+use pgha_commands::adopt::{self, Action, Change, Inspect, SlotCopy, State};
 use pgha_core::postgres::slot_files::SLOT_FILES;
 use pgha_core::wire::rest::HoldBody;
 use pgha_inventory::model::Cluster;
@@ -13,13 +13,14 @@ use tokio::sync::Mutex;
 
 use super::in_place::Beside;
 use super::new_hosts;
+use crate::engine::behavior::{Comparison, Kind, Manager, Place, Purpose};
 use crate::engine::command::context::Context;
 use crate::engine::command::error::CommandError;
 use crate::engine::outcome::Outcome;
 use crate::engine::site::agents::{SiteAgents, SiteHosts};
 use crate::engine::site::state::Site;
 use crate::host::agent::{Agent, explain};
-use crate::host::agents::Agents;
+use crate::host::agents::{Agents, members};
 use crate::host::lock::lock_all;
 use crate::host::remote::Remote;
 use crate::host::sql::Psql;
@@ -57,6 +58,11 @@ impl Ssh<'_> {
         let found = self.servers.iter().find(|(remote, _)| remote.host.name.as_str() == name);
         let found = found.map(|(remote, server)| (*remote, server.clone()));
         found.ok_or_else(|| refusal(format!("{name} is unreachable"), "start it, and run again"))
+    }
+
+    /// The reachable servers of the source.
+    fn sources(&self) -> Vec<(&Remote<'_>, &SourceHost)> {
+        self.adoption.hosts.iter().filter_map(|it| Some((self.find(it.host.name.as_str()).ok()?.0, it))).collect()
     }
 
     /// Any agent can hold or release the clients of all balancers. Without a pooler they are not held.
@@ -133,8 +139,7 @@ impl Sides for Ssh<'_> {
     }
 
     async fn check(&self) -> Result<Findings, CommandError> {
-        let sources = self.adoption.hosts.iter().filter_map(|it| Some((self.find(it.host.name.as_str()).ok()?.0, it)));
-        let survey = Box::pin(source::check(self.site.cluster, &sources.collect::<Vec<_>>(), self.site.remotes)).await;
+        let survey = Box::pin(source::check(self.site.cluster, &self.sources(), self.site.remotes)).await;
         let survey = survey.map_err(|blockers| {
             for blocker in blockers {
                 self.reporter.report(&Event::Failed(blocker));
@@ -151,6 +156,25 @@ impl Sides for Ssh<'_> {
             slots: super::in_place::member_slots(&survey),
             dcs_readers: readers.map(|it| format!("{}; {}", it.what, it.remedy)).collect(),
         })
+    }
+
+    async fn compare(&self, primary: &str) -> Result<(), Failure> {
+        let (SiteHosts { cluster, secrets, remotes, .. }, options) = (self.site, &self.context.options);
+        let own: Vec<Place<'_>> = members(remotes).map(|it| (it, Manager::Pgha { cluster, secrets })).collect();
+        let source: Vec<Place<'_>> =
+            self.sources().into_iter().map(|(it, entry)| (it, Manager::Source(entry))).collect();
+        let (kind, old, new) =
+            if self.goal == Goal::Back { (Kind::Return, own, source) } else { (Kind::Adoption, source, own) };
+        let old = old.into_iter().find(|(remote, _)| remote.name() == primary);
+        let old = old.ok_or_else(|| refusal(format!("the primary has moved to {primary}"), "run again"))?;
+        let purpose = match self.goal {
+            _ if options.read_only => Purpose::Plan,
+            Goal::Prepare => Purpose::Preview,
+            _ => Purpose::Move,
+        };
+        // In place, the run has locked them all.
+        let _locks = if self.beside.is_none() { self.lock_cluster().await? } else { Vec::new() };
+        Box::pin(Comparison { kind, cluster, old, new }.run(purpose, &options.acceptance, self.reporter)).await
     }
 
     async fn run(&self, job: Job) -> Result<Outcome, CommandError> {
@@ -173,7 +197,7 @@ pub(in crate::operations::adopt) fn server(
     adopt::Server {
         data_dir: data_dir.into(),
         bin_dir: cluster.bin_dir(remote.host).into(),
-        manager: source.map(|source| Manager {
+        manager: source.map(|source| adopt::Manager {
             unit: source.unit.clone(),
             config_file: source.config_file.clone().into(),
             patroni_config: source.patroni_config.clone().map(Into::into),

@@ -62,6 +62,11 @@ impl<S: Sides> Engine<'_, S> {
                 Way::NewHosts => {}
                 Way::InPlace => summary.warnings.into_iter().for_each(|warning| self.remark(warning)),
             }
+            // The first run gives new hosts their packages.
+            let is_ready = way == Way::InPlace || !now.site.members.is_empty();
+            if tasks.contains(&Task::Compare) && is_ready && now.serving().is_some() {
+                self.compare(&now).await.map_err(fail)?;
+            }
             return Ok(Outcome::Planned(tasks.len()));
         }
         if let Some(prompt) = prompt.filter(|_| !summary.warnings.is_empty()) {
@@ -110,11 +115,17 @@ impl<S: Sides> Engine<'_, S> {
         self.wait((SAMPLE, SAMPLE), sample).await.ok().flatten()
     }
 
+    async fn compare(&self, now: &Situation) -> Result<(), Failure> {
+        let primary = now.serving().ok_or_else(|| refusal("no server is the primary", "run again"))?;
+        self.sides.compare(primary).await
+    }
+
     async fn perform(&self, task: Task) -> Result<(), Stop> {
         match (task, self.setup.way) {
             (Task::Prepare, _) => new_hosts::prepare(self).await?,
             (Task::Install, Way::NewHosts) => self.job(Job::Install).await?,
             (Task::Install, Way::InPlace) => in_place::install_beside(self).await?,
+            (Task::Compare, _) => self.compare(&self.survey().await?).await?,
             (Task::GetReady, Way::NewHosts) => new_hosts::await_cluster(self).await?,
             (Task::GetReady, Way::InPlace) => in_place::start_services(self).await?,
             (Task::Detach, Way::NewHosts) => new_hosts::detach_or_explain(self).await?,

@@ -129,6 +129,27 @@ async fn a_plain_server_in_place_survives_every_interruption() {
 }
 
 #[tokio::test]
+async fn a_difference_stops_a_move_before_its_outage_and_never_one_that_is_past_its_stop() {
+    for (way, has_patroni) in [Way::NewHosts, Way::InPlace].into_iter().flat_map(|way| [(way, true), (way, false)]) {
+        let mut start = run(&World::new(way, has_patroni), Goal::Prepare, Fault::None).await.settled();
+        for (goal, origin) in [(Goal::Cutover, Goal::Back), (Goal::Back, Goal::Cutover)] {
+            let refused = run(&start, goal, Fault::Difference).await;
+            assert!(refused.history.take().iter().all(|it| it.primary() == start.primary()), "{way:?} {goal:?}");
+            assert!(refused.settled().has_reached(origin), "{way:?} {goal:?}");
+
+            let undisturbed = run(&start, goal, Fault::None).await;
+            for killed in undisturbed.history.take() {
+                let end = run(&killed, goal, Fault::Difference).await.settled();
+                let may_stop = killed.primary() == start.primary() || way == Way::InPlace;
+                let has_stopped = may_stop && end.primary() == start.primary();
+                assert!(end.has_reached(goal) || has_stopped, "{goal:?}\nfrom {killed:?}\nto {end:?}");
+            }
+            start = undisturbed.settled();
+        }
+    }
+}
+
+#[tokio::test]
 async fn the_model_detects_swapped_steps() {
     use Task::{Attach, Detach, Return, Revive, Switch};
     let cases: [(_, _, _, &[Task], _); 2] = [

@@ -166,6 +166,11 @@ impl World {
         self.nodes[from].start();
     }
 
+    /// The node that accepts writes, and whether its side is pgha's.
+    pub(super) fn primary(&self) -> Option<(usize, bool)> {
+        Some((self.nodes.iter().position(Node::writes)?, self.pgha_writes()))
+    }
+
     fn pgha_writes(&self) -> bool {
         self.nodes.iter().enumerate().any(|(index, it)| it.writes() && (index == CLUSTER || it.is_under_pgha()))
     }
@@ -426,6 +431,8 @@ pub(super) enum Fault {
     SlowAgents(usize),
     /// The agents confirm a switchover, and the primary stays where it is.
     FalseSwitchover,
+    /// The comparison finds a difference that is not accepted.
+    Difference,
 }
 
 pub(super) struct Model {
@@ -509,6 +516,11 @@ impl Sides for Model {
     async fn check(&self) -> Result<Findings, CommandError> {
         let is_managed = |world: &mut World| world.nodes[..CLUSTER].iter().all(|it| it.runs && !it.is_masked);
         self.command(|world| is_managed(world).then(Findings::default)).await.map_err(CommandError::failed)
+    }
+
+    async fn compare(&self, primary: &str) -> Result<(), Failure> {
+        let node = SERVERS.iter().position(|it| *it == primary).unwrap_or(CLUSTER);
+        self.command(|world| (world.nodes[node].writes() && self.fault != Fault::Difference).then_some(())).await
     }
 
     async fn run(&self, job: Job) -> Result<Outcome, CommandError> {

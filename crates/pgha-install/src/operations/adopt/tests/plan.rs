@@ -228,9 +228,9 @@ fn an_emptied_standby_blocks_only_a_way_back_that_may_lose_commits() {
     for (activity, marks) in [(Primary, TAKEN), (Standby, TAKEN_STANDBY), (Stopped, TAKEN)] {
         for other in [emptied(&[Detached]), emptied(TAKEN)] {
             let now = in_place(state(activity, &[marks, &[Complete]].concat(), 2), other);
-            let back = (activity == Primary).then_some(Task::Return);
+            let back = (activity == Primary).then_some(Task::Compare);
             assert_eq!(first_tasks(&now, false), [None, Some(Task::Switch), back, Some(Task::Retire)]);
-            assert_eq!(first_tasks(&now, true)[2], Some(Task::Return));
+            assert_eq!(first_tasks(&now, true)[2], back.or(Some(Task::Return)));
             assert_eq!(now.source_primary().is_ok(), activity != Standby);
         }
     }

@@ -1,0 +1,127 @@
+//! Finds the servers of both sides, asks each topic for its differences, and judges them.
+
+use futures_util::future::join_all;
+use pgha_behavior::Difference;
+use pgha_commands::adopt::survey::{FindServer, Postmaster};
+use pgha_inventory::model::Cluster;
+
+use super::acceptance::{Acceptance, Purpose, judge};
+use super::sides::{Kind, Manager, Move, New, Old, STEP, TIMEOUT, installed_release};
+use super::{logins, outside, release, settings};
+use crate::host::remote::Remote;
+use crate::host::sql::Psql;
+use crate::output::Reporter;
+use crate::output::event::{Event, Failure};
+
+/// A host, and what runs its server on one side of a move.
+pub(crate) type Place<'a> = (&'a Remote<'a>, Manager<'a>);
+
+/// A move as its operation knows it.
+pub(crate) struct Comparison<'a> {
+    pub(crate) kind: Kind,
+    /// pgha's side; the new one if it has both.
+    pub(crate) cluster: &'a Cluster,
+    pub(crate) old: Place<'a>,
+    pub(crate) new: Vec<Place<'a>>,
+}
+
+impl Comparison<'_> {
+    /// Fails only for differences that stop the move. What cannot be compared is a difference too, so that no fault of the
+    /// comparison blocks an urgent move.
+    pub(crate) async fn run(
+        &self,
+        purpose: Purpose,
+        acceptance: &Acceptance,
+        reporter: &Reporter,
+    ) -> Result<(), Failure> {
+        let (mut new, mut all) = (Vec::new(), Vec::new());
+        let found = join_all(self.new.iter().map(|place| Box::pin(self.new_side(*place)))).await;
+        for ((remote, _), found) in self.new.iter().zip(found) {
+            match found {
+                Ok(Some(found)) => new.push(found),
+                Ok(None) if purpose == Purpose::Plan => reporter.report(&not_yet(&remote.name())),
+                Ok(None) => all.push(unchecked(&remote.name(), &remote.failure(STEP, "PostgreSQL is not installed"))),
+                Err(failure) => all.push(unchecked(&remote.name(), &failure)),
+            }
+        }
+        if new.is_empty() && all.is_empty() {
+            return Ok(());
+        }
+        if !new.is_empty() {
+            reporter.report(&Event::Waiting { what: "the comparison of behavior".to_owned() });
+            match Box::pin(old_side(self.old)).await {
+                Ok(old) => {
+                    let it = Move { kind: self.kind, old, new, carries: purpose != Purpose::Plan, reporter };
+                    all.extend(Box::pin(self.differences(&it)).await);
+                }
+                Err(failure) => all.push(unchecked(&self.old.0.name(), &failure)),
+            }
+        }
+        let (events, refusal) = judge(all, acceptance, purpose);
+        for event in &events {
+            reporter.report(event);
+        }
+        refusal.map_or(Ok(()), Err)
+    }
+
+    /// Both sides are the same servers, with the same programs.
+    fn is_in_place(&self) -> bool {
+        matches!(self.kind, Kind::Adoption | Kind::Return) && self.cluster.adoption_in_place().is_some()
+    }
+
+    /// `None` until PostgreSQL is installed.
+    async fn new_side<'a>(&self, (remote, manager): Place<'a>) -> Result<Option<New<'a>>, Failure> {
+        let (version, bin_dir) = (self.cluster.version, self.cluster.bin_dir(remote.host));
+        if installed_release(remote, &bin_dir).await?.is_none() {
+            return Ok(None);
+        }
+        let follows = !self.is_in_place() && !matches!(self.kind, Kind::MajorUpgrade | Kind::NewMember);
+        // One that is down or cloning is compared like a host that has no server yet.
+        let standby = if follows { find_server(remote, manager).await.ok() } else { None };
+        Ok(Some(New { remote, manager, version, bin_dir, standby }))
+    }
+
+    async fn differences(&self, it: &Move<'_>) -> Vec<Difference> {
+        // Libraries and dictionaries may need the environment, which is carried over with the settings.
+        let mut topics = vec![
+            ("settings", Box::pin(settings::differences(it)).await),
+            ("outside", Box::pin(outside::differences(it)).await),
+            ("logins", Box::pin(logins::differences(it)).await),
+        ];
+        if !self.is_in_place() {
+            topics.push(("release", Box::pin(release::differences(it)).await));
+        }
+        topics.into_iter().flat_map(|(topic, found)| found.unwrap_or_else(|why| vec![unchecked(topic, &why)])).collect()
+    }
+}
+
+/// For `--plan`.
+pub(crate) fn not_yet(host: &str) -> Event {
+    Event::Remark { text: format!("{host}: its behavior can be compared only after the packages are installed") }
+}
+
+async fn old_side((remote, manager): Place<'_>) -> Result<Old<'_>, Failure> {
+    let server = find_server(remote, manager).await?;
+    let unsupported = |_| remote.failure(STEP, format!("PostgreSQL {} is not supported", server.major));
+    Ok(Old { remote, manager, version: server.major.parse().map_err(unsupported)?, server })
+}
+
+async fn find_server(remote: &Remote<'_>, manager: Manager<'_>) -> Result<Postmaster, Failure> {
+    let data_dir = match manager {
+        Manager::Source(source) => source.data_dir.clone(),
+        // It may be that of another version than the inventory's, or a subdirectory of a mount point.
+        Manager::Pgha { cluster, .. } => {
+            let text = Psql::on_port(cluster.port).run(remote, STEP, "SHOW data_directory").await?;
+            text.trim_end_matches('\n').to_owned()
+        }
+    };
+    remote.ask(STEP, &FindServer(data_dir), TIMEOUT).await
+}
+
+/// `subject` is a topic or a host.
+fn unchecked(subject: &str, failure: &Failure) -> Difference {
+    let host = failure.host.as_ref().map(|host| format!(" on {host}")).unwrap_or_default();
+    let cause = failure.cause.split_whitespace().collect::<Vec<_>>().join(" ");
+    let remedy = failure.hint.as_deref().unwrap_or("fix the cause, and run again");
+    Difference::new("unchecked", subject, format!("the comparison has failed{host}: {cause}"), remedy)
+}
