@@ -286,3 +286,24 @@ impl Cli {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_verbs_that_move_accept_differences_and_yes_accepts_none() {
+        let parse =
+            |line: String| Cli::try_parse_from(format!("pgha-install {line}").split(' ')).map(|it| it.acceptance());
+        for verb in ["i", "replace i a b", "adopt i --back", "site switchover i", "upgrade i --major"] {
+            for (flags, expected) in [("--accept a:b --accept c:d", "a:b c:d"), ("--yes", "")] {
+                let Ok(Acceptance::Named(names)) = parse(format!("{verb} {flags}")) else { panic!("{verb} {flags}") };
+                assert_eq!(names.iter().map(Name::as_str).collect::<Vec<_>>().join(" "), expected);
+            }
+        }
+        for verb in ["rotate i", "adopt i --finish", "site promote i", "upgrade i", "upgrade i --major --back"] {
+            assert!(parse(verb.to_owned()).is_ok() && parse(format!("{verb} --accept a:b")).is_err(), "{verb}");
+        }
+        assert!(matches!(parse("recover i a".to_owned()), Ok(Acceptance::Waived)));
+    }
+}
