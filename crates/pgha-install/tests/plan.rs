@@ -962,6 +962,31 @@ fn another_listen_address_restarts_postgres() {
     assert_eq!(settings_awaiting_restart(&blueprint, &host, &all).unwrap(), ["listen_addresses"]);
 }
 
+#[test]
+fn another_environment_restarts_postgres_and_stays_out_of_the_plan() {
+    let keep = tempfile::tempdir().unwrap();
+    let mut blueprint = blueprint(example("lab"), keep.path());
+    let (mut all, host) = (in_use(&blueprint), blueprint.cluster.hosts[0].clone());
+    let library = format!("PGHA_LIBRARY=\"{}\"", pgha_preload::environment::REVISION.to_string_lossy());
+    let facts = all.get_mut("db1").unwrap();
+    facts.units.insert("pgha-postgres.service".to_owned(), facts.units["pgha-agent.service"].clone());
+    facts.files.insert("/run/pgha/postgres.env".to_owned(), FileFact { text: Some(library), ..FileFact::default() });
+    assert_eq!(settings_awaiting_restart(&blueprint, &host, &all).unwrap(), [""; 0]);
+
+    blueprint.cluster.environment.variables.insert("TOKEN".to_owned(), "hunter2".to_owned());
+    assert_eq!(settings_awaiting_restart(&blueprint, &host, &all).unwrap(), ["postgres.environment"]);
+    let plan = Plan::make(&blueprint, &all).unwrap();
+    let shown = format!("{plan}{}{blueprint:?}", serde_json::to_string(&plan).unwrap());
+    assert!(shown.contains("/etc/pgha/postgres.environment") && !shown.contains("hunter2"), "{plan}");
+
+    let sum = Content::new(blueprint.cluster.environment.text().into_bytes()).sum().to_owned();
+    let started = FileFact { sum, ..FileFact::default() };
+    all.get_mut("db1").unwrap().files.insert("/run/pgha/postgres.environment".to_owned(), started);
+    assert_eq!(settings_awaiting_restart(&blueprint, &host, &all).unwrap(), [""; 0]);
+    blueprint.cluster.environment.variables.clear();
+    assert_eq!(settings_awaiting_restart(&blueprint, &host, &all).unwrap(), ["postgres.environment"]);
+}
+
 /// Declares extensions in the first database.
 fn declare(blueprint: &mut Blueprint, names: &[&str]) {
     let extension = |name: &&str| Extension { name: (*name).to_owned(), ..Extension::default() };

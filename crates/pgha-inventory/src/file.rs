@@ -60,6 +60,7 @@ fn read_files(mut cluster: Cluster) -> Result<Cluster, InventoryError> {
     if let Some(hooks) = &mut cluster.hooks {
         hooks.read_scripts().map_err(InventoryError::Invalid)?;
     }
+    cluster.environment.read().map_err(InventoryError::Invalid)?;
     for (key, ca) in ca_files(&mut cluster) {
         *ca = read_pem(key, ca.path.clone(), ("CERTIFICATE", "certificate"))?;
     }
@@ -141,7 +142,7 @@ fn load_alone(path: &Path, text: &str) -> Result<Cluster, InventoryError> {
     let mut cluster = parse_with(&path.display().to_string(), text, &openssh::settings)?;
     // Relative paths start at the inventory's directory, not at the working directory.
     let directory = path.parent().unwrap_or(Path::new(""));
-    if let Some(file) = &mut cluster.known_hosts {
+    for file in cluster.known_hosts.iter_mut().chain(&mut cluster.environment.file) {
         *file = directory.join(&file);
     }
     if let Some(key) = cluster.repository.as_mut().and_then(|repository| repository.key.as_mut()) {

@@ -17,6 +17,7 @@ mod backup_schema;
 pub mod backups;
 mod clone;
 pub mod edit;
+mod environment;
 mod error;
 mod file;
 pub mod hooks;
@@ -48,6 +49,7 @@ pub use adoption::{ADOPTED_REPLICATION_USER, Adoption, AdoptionIntent, SourceHos
 pub use authentication::Authentication;
 pub use backup_schema::{RestoreTestSection, S3KeyType, S3Section, UriStyle};
 pub use clone::{CloneSection, CloneSource};
+pub use environment::Environment;
 pub use error::InventoryError;
 pub use file::load_without_files;
 pub use file::{load, load_other, load_text, parse, read, write};

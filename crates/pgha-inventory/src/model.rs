@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::num::NonZeroU8;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -17,6 +18,7 @@ use super::adoption::{Adoption, AdoptionIntent};
 use super::authentication::Authentication;
 use super::backups::{Backups, S3};
 use super::clone::CloneSource;
+use super::environment::Environment;
 use super::hooks::Hooks;
 pub use super::host::Host;
 use super::network::{AllowedNetwork, Families};
@@ -59,6 +61,8 @@ pub struct Cluster {
     pub failover_delay: Millis,
     /// Whether commits wait for a standby.
     pub synchronous: Option<Synchronous>,
+    /// For how many standbys they wait.
+    pub synchronous_node_count: Option<NonZeroU8>,
     /// Failsafe mode: whether a primary keeps running without ZooKeeper while all members promise not to take over.
     pub failsafe: Option<bool>,
     /// Major version of PostgreSQL.
@@ -99,6 +103,8 @@ pub struct Cluster {
     pub rest: Rest,
     /// `postgresql.conf` settings that the user chose.
     pub parameters: BTreeMap<String, String>,
+    /// PostgreSQL's environment variables.
+    pub environment: Environment,
     /// Lines of `pg_hba.conf` that the user chose.
     pub hba: Vec<String>,
     /// The files and user name maps that those lines refer to.

@@ -1,6 +1,7 @@
 //! The sections and keys of an inventory, exactly as the operator writes them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU8;
 use std::path::PathBuf;
 
 use pgha_core::config::{Clear, Tags, VerifyClient, WatchdogMode};
@@ -77,6 +78,8 @@ pub struct ClusterSection {
     pub failover_delay: Option<Spanned<u16>>,
     /// Whether commits wait for a standby. The default is strict with three or more members.
     pub synchronous: Option<Synchronous>,
+    /// For how many standbys a commit waits, if that many are available. Defaults to 1.
+    pub synchronous_node_count: Option<NonZeroU8>,
     /// Failsafe mode: whether a primary keeps running without ZooKeeper while all members promise not to take over.
     pub failsafe: Option<bool>,
     /// Major version of PostgreSQL.
@@ -311,6 +314,8 @@ pub struct PostgresSection {
     #[serde(default)]
     #[schemars(with = "BTreeMap<String, serde_json::Value>")]
     pub parameters: BTreeMap<Spanned<String>, Spanned<toml::Value>>,
+    /// A private file with PostgreSQL's environment variables, as `NAME='value'`, relative to the inventory.
+    pub environment: Option<PathBuf>,
     /// Lines of `pg_hba.conf` between those for pgha's own roles and those for `clients`.
     #[serde(default)]
     pub hba: Vec<Spanned<String>>,

@@ -13,6 +13,7 @@ use crate::config::files::ConfigFiles;
 use crate::credentials::reloadable::{LoadedConfig, ReloadableConfig};
 use crate::datadir::history::HistoryFile;
 use crate::datadir::lineage::LineageFile;
+use crate::process::environment::Environment;
 use crate::quarantine::index::QuarantineIndex;
 use crate::upgrade_file::UpgradeFile;
 
@@ -28,6 +29,8 @@ pub struct Instance {
     pub file: PathBuf,
     pub reloadable: ReloadableConfig,
     pub conf: ConfigFiles,
+    /// The variables that the next start gives PostgreSQL.
+    pub environment: Environment,
     /// Rewinds, promotions and epochs of the data directory.
     pub data_dir_history: HistoryFile,
     /// The timelines that PostgreSQL may follow.
@@ -59,6 +62,7 @@ impl Instance {
         let quarantined = Arc::new(QuarantineIndex::new(config.state_dir.clone()));
         let catalog = Mutex::new(Arc::new(Catalog::built_in(config.postgres.version)));
         Ok(Self {
+            environment: Environment::read(&config)?,
             config,
             named_data_dir,
             file: file.to_owned(),

@@ -1,14 +1,17 @@
 //! `pgha-agent task NAME`: serves one typed request of the installer.
 
 use std::io::{self, Write as _};
+use std::path::Path;
 use std::process::ExitCode;
 
 use nix::sys::stat::{Mode, umask};
 use pgha_commands::adopt::survey::{DescribeHost, DescribePatroni, FindServer, LogIn};
 use pgha_commands::adopt::{Change, Inspect, IsDetached};
+use pgha_commands::behavior::settings::{ParseSettings, ReadEnvironment, ReadSettings, RecallSource, RecordSource};
 use pgha_commands::measure::Measure;
 use pgha_commands::{Failure, Request};
 
+use crate::behavior::settings;
 use crate::{adopt, measure};
 
 const SAME_VERSION: &str = "use the programs of the same version as pgha-install";
@@ -18,6 +21,11 @@ pub fn execute(name: &str) -> ExitCode {
     umask(Mode::from_bits_truncate(0o022));
     match name {
         Change::NAME => serve(adopt::change),
+        ReadSettings::NAME => serve(|ReadSettings(server)| settings::read(&server)),
+        ReadEnvironment::NAME => serve(|ReadEnvironment(server)| settings::environment(&server)),
+        ParseSettings::NAME => serve(settings::parse),
+        RecordSource::NAME => serve(|RecordSource(server)| settings::record(Path::new("/"), &server)),
+        RecallSource::NAME => serve(|RecallSource| settings::recall(Path::new("/"))),
         Inspect::NAME => serve(|Inspect(server)| adopt::inspect(server)),
         IsDetached::NAME => serve(|IsDetached| Ok(adopt::is_detached())),
         DescribeHost::NAME => serve(|request| adopt::survey::describe_host(&request)),

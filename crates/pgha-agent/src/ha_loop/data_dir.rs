@@ -49,6 +49,8 @@ pub(crate) struct RunningServer {
     pub(crate) standby: bool,
     /// The end of the segment that recovery waits for.
     pub(crate) awaits: Option<Lsn>,
+    /// It was started with other environment variables than the configured ones.
+    pub(crate) has_old_environment: bool,
 }
 
 /// Timeout of `pg_controldata`. The HA loop stops waiting much earlier.
@@ -73,7 +75,8 @@ pub(crate) fn look(context: &Context) -> DataDir {
             let segment = segment.and_then(|name| Segment::parse(&name)).zip(context.segment_size());
             let awaits = segment.map(|(segment, size)| segment.end(size));
             let standby = data_dir.join("standby.signal").exists();
-            Content::RunningServer(RunningServer { postmaster, starting, standby, awaits })
+            let has_old_environment = context.environment.awaits_restart(&context.config);
+            Content::RunningServer(RunningServer { postmaster, starting, standby, awaits, has_old_environment })
         }
         None => Content::AtRest(at_rest(context)),
     };

@@ -278,6 +278,7 @@ impl PostgresProbe {
             Ok(mut heartbeat) => {
                 self.memory.had_blocked_logins = false;
                 self.connection.keep_spare();
+                heartbeat.pending_restart |= served.has_old_environment;
                 self.explain_pause(&mut heartbeat, left()).await;
                 if let ServerRole::Standby { standby, .. } = &mut heartbeat.role {
                     self.await_archive(standby);
@@ -330,7 +331,7 @@ impl PostgresProbe {
                 };
                 // It may be a primary, unless its files have said otherwise.
                 let standby = receives || self.memory.standby && self.memory.postmaster == Some(postmaster);
-                RunningServer { postmaster, starting: false, standby, awaits: None }
+                RunningServer { postmaster, starting: false, standby, awaits: None, has_old_environment: false }
             }
         };
         if self.memory.postmaster != Some(served.postmaster) {

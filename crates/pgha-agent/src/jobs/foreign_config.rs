@@ -5,6 +5,7 @@
 use std::io;
 use std::path::Path;
 
+use pgha_behavior::settings::parameters::INHERITED;
 use pgha_core::config::DataOrigin;
 use pgha_host::files;
 use pgha_postgres::client::psql;
@@ -15,9 +16,6 @@ use pgha_postgres::system::cancellation::step;
 
 use super::error::JobError;
 use crate::context::Context;
-
-/// The results of queries depend on these, and they need no locale or library on this host.
-const INHERITED: [&str; 4] = ["timezone", "datestyle", "intervalstyle", "default_text_search_config"];
 
 /// The source's values of [`INHERITED`], as a configuration file.
 pub(super) async fn query(context: &Context, source: &UpstreamServer) -> Result<String, JobError> {

@@ -20,7 +20,7 @@ use pgha_postgres::validation::validator::Reader;
 
 use super::error::JobError;
 use super::foreign_config;
-use super::run::run;
+use super::run::run_with;
 use super::source;
 use super::writable::check_writable;
 use crate::context::Context;
@@ -97,7 +97,8 @@ pub(crate) async fn rewind(
     args.extend(has_archive.then(|| "--restore-target-wal".to_owned()));
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let all_aside = step(|| own_files::set_aside_for_rewind(data_dir)).await.map_err(JobError::file(data_dir))?;
-    let ran = run(&context.program("pg_rewind"), &args).await;
+    // After a crash it runs a server, whose libraries may need the variables.
+    let ran = run_with(&context.program("pg_rewind"), &args, &context.environment.variables).await;
     if ran.is_ok() && all_aside {
         step(|| own_files::drop_sources(data_dir, data_dir)).await.map_err(JobError::file(data_dir))?;
     }

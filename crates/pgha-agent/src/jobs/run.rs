@@ -61,10 +61,20 @@ impl From<RunError> for JobError {
 
 /// Runs a program. It is killed if the job is canceled.
 pub(super) async fn run(program: &Path, args: &[&str]) -> Result<ProgramOutput, RunError> {
+    run_with(program, args, &[]).await
+}
+
+/// The same with more environment variables.
+pub(super) async fn run_with(
+    program: &Path,
+    args: &[&str],
+    variables: &[(String, String)],
+) -> Result<ProgramOutput, RunError> {
     let name = program.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let not_run = |source| RunError::Start { program: name.clone(), source };
     let child = Command::new(program)
         .args(args)
+        .envs(variables.iter().cloned())
         .env("LC_MESSAGES", "C")
         .env("LC_ALL", "C")
         // Newer versions print errors on standard output. The variable also reaches the pgBackRest that `pg_rewind` runs.

@@ -170,7 +170,7 @@ pub(crate) async fn start(
     };
     let may_start = || permit.act().is_ok() && is_in_time();
     let position = log::position(&context.config);
-    let ordered = supervisor::start(&context.config, may_start).await;
+    let ordered = supervisor::start(&context.config, &context.environment, may_start).await;
     let ordered = ordered.map_err(|error| JobError::other(error.to_string()))?;
     ready(&context, &ordered, position, matches!(mode, Mode::Standby { .. })).await
 }

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use pgha_core::postgres::{hba, parameters};
 use pgha_core::wire::ClusterConfig;
+use pgha_core::wire::rest::RestartBody;
 use serde_json::json;
 
 use super::misconfiguration::await_finding;
 use super::topology::three_members;
-use super::{SOON, two_members};
+use super::{SOON, await_answer, place, two_members};
 use crate::server::{postgres_bin, postgres_version};
 use crate::world::{self, World};
 
@@ -35,6 +36,33 @@ pub(super) async fn refused(world: &mut World, name: &str, parameters: serde_jso
     let error = world.member(name).authorized().patch_config(patch).await.expect_err("it was taken");
     assert_eq!(error.status(), Some(400), "{error}");
     error.to_string()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn postgres_gets_the_operators_environment_with_a_restart() {
+    if !world::is_possible() {
+        return;
+    }
+    let token = "SELECT coalesce(substring(encode(pg_read_binary_file('/proc/' || split_part(pg_read_file('postmaster.pid'), \
+                 chr(10), 1) || '/environ'), 'escape') FROM 'TOKEN=([a-z $]*)'), 'none')";
+    let mut world = World::new();
+    world.add("one");
+    let file = world.member("one").dir.join("postgres.environment");
+    place::write_for_postgres(&file, "# comment\nTOKEN='it $stays'\n");
+    world.member("one").start();
+    await_answer(&mut world, "one", token, "it $stays").await;
+    world.await_primary(&[], SOON).await;
+    assert!(!world.member("one").status().await.unwrap().pending_restart);
+
+    place::write_for_postgres(&file, "# comment\n");
+    world.member("one").stop();
+    world.member("one").start();
+    world.await_primary(&[], SOON).await;
+    wait_while!(world.member("one").status().await.is_none_or(|it| !it.pending_restart), SOON, "{}", world.logs());
+    world.member("one").authorized().restart(&RestartBody::default()).await.unwrap();
+    await_answer(&mut world, "one", token, "none").await;
+    wait_while!(world.member("one").status().await.is_none_or(|it| it.pending_restart), SOON, "{}", world.logs());
+    assert!(!world.logs().contains("stays"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -11,7 +11,7 @@ use super::pgbackrest::clone::SOURCE_CA_FILE;
 use super::pgbackrest::names::S3_CA_FILE;
 use super::postgres::authentication::client_ca::{CLIENT_CA_FILE, CLIENT_CRL_FILE};
 use super::postgres::authentication::ldap::LDAP_CA_FILE;
-use super::postgres::names::{CONFIG, EXTERNAL_CA_FILE};
+use super::postgres::names::{CONFIG, EXTERNAL_CA_FILE, VARIABLES};
 use super::registry;
 use crate::credentials::pki::{Authority, CertificateKind, own_cas};
 use crate::credentials::secrets::{INSTALLATION, REPLICATION_USERNAME};
@@ -102,6 +102,7 @@ fn named_files(cluster: &Cluster) -> Vec<(PathBuf, &'static str)> {
     if let Some(ca) = cluster.external_source().and_then(|source| source.ca.as_ref()) {
         files.push((ca.path.clone(), EXTERNAL_CA_FILE));
     }
+    files.extend(cluster.environment.file.clone().map(|file| (file, VARIABLES)));
     let logins = &cluster.authentication;
     for (file, path) in
         [(&logins.client_ca, CLIENT_CA_FILE), (&logins.client_crl, CLIENT_CRL_FILE), (&logins.ldap_ca, LDAP_CA_FILE)]

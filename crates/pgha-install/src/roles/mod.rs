@@ -42,6 +42,7 @@ pub use pgbouncer::lookup::LookupChange;
 pub use postgres::hba::warnings::access_warnings;
 pub(crate) use postgres::installed::{member_has_moved, member_has_returned};
 pub(crate) use postgres::installed_version::InstalledVersion;
+pub(crate) use postgres::levels::planned as planned_parameters;
 pub(crate) use postgres::libraries::omitted as omitted_libraries;
 pub(crate) use postgres::restarts::compare_lease;
 pub use postgres::restarts::{changes_timing, settings_awaiting_restart};

@@ -31,6 +31,7 @@ mod zones;
 
 use pgha_ssh::openssh::Lookup;
 
+use super::environment::Environment;
 use super::model::{Archive, Cluster};
 use super::problem::{Problem, Problems};
 use super::schema::Inventory;
@@ -94,6 +95,7 @@ pub(super) fn validate(inventory: &Inventory, text: &str, ssh_config: Lookup<'_>
             profile: inventory.cluster.timing,
             failover_delay,
             synchronous: inventory.cluster.synchronous,
+            synchronous_node_count: inventory.cluster.synchronous_node_count,
             failsafe: inventory.cluster.failsafe,
             version,
             port,
@@ -113,6 +115,7 @@ pub(super) fn validate(inventory: &Inventory, text: &str, ssh_config: Lookup<'_>
             virtual_ip,
             pooler,
             parameters,
+            environment: Environment { file: inventory.postgres.environment.clone(), ..Environment::default() },
             hba,
             authentication,
             tablespaces,

@@ -95,7 +95,7 @@ mod tests {
     fn every_version_is_pinned() {
         let lines = REQUIREMENTS.lines().filter(|line| !line.starts_with('#'));
         assert!(lines.clone().count() > 3 && lines.clone().all(|line| line.contains("==")), "{REQUIREMENTS}");
-        assert!(Programs::version().starts_with("4."));
+        assert!(Programs::version().starts_with("5."));
     }
 
     #[test]

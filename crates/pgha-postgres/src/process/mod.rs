@@ -1,5 +1,6 @@
 //! The postmaster process: its start, its log and its exit.
 
+pub mod environment;
 pub mod exit;
 pub mod library;
 pub mod log;

@@ -16,6 +16,7 @@ use nix::unistd::Pid;
 use pgha_core::config::Config;
 use tokio::process::{Child, Command};
 
+use super::environment::Environment;
 use super::library;
 use crate::datadir::line;
 use crate::system::file::found;
@@ -57,6 +58,7 @@ pub fn spawn(server: &Config, config_file: Option<&Path>, log: &Path) -> anyhow:
     let data = &server.postgres.data_dir;
     let mut command = Command::new(server.postgres.bin_dir.join("postgres"));
     command.arg("-D").arg(data).args(config_file.map(|file| format!("--config_file={}", file.display())));
+    command.envs(Environment::read(server)?.variables);
     command.envs(library::for_copy(server)).env("LC_MESSAGES", "C").env_remove("NOTIFY_SOCKET").current_dir(data);
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(File::create(log)?);
     command.spawn().context("cannot start PostgreSQL for the copy")

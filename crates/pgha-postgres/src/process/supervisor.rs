@@ -12,6 +12,7 @@ use pgha_host::files;
 use pgha_host::postmaster::Postmaster;
 use pgha_host::threads;
 
+use super::environment::Environment;
 use super::{library, log};
 use crate::config::application_name;
 use crate::system::cancellation::step;
@@ -54,9 +55,16 @@ impl PendingStart {
 
 /// Requests the start if `may_start` allows it, which is checked at the last moment. The postmaster itself shows
 /// whether it succeeds.
-pub async fn start(config: &Config, may_start: impl FnOnce() -> bool) -> Result<PendingStart, StartError> {
+pub async fn start(
+    config: &Config,
+    environment: &Environment,
+    may_start: impl FnOnce() -> bool,
+) -> Result<PendingStart, StartError> {
     let postgres = &config.postgres;
     step(|| library::install(config)).await;
+    let copy = Environment::copy(config);
+    let not_written = |source| StartError::Environment { file: copy.display().to_string(), source };
+    environment.write_copy(config).map_err(not_written)?;
     match postgres.supervisor {
         Supervisor::Systemd => {
             // The unit reads it, and has defaults for the directories that the installer knows.
@@ -64,7 +72,11 @@ pub async fn start(config: &Config, may_start: impl FnOnce() -> bool) -> Result<
             let directories = [("PGDATA", &postgres.data_dir), ("PGHA_BIN_DIR", &postgres.bin_dir)];
             let variables =
                 directories.into_iter().map(|(name, path)| (name, path.into())).chain(library::environment(config));
-            let lines: String = variables.map(|(name, value)| assignment(name, &value)).collect();
+            let mut lines: String = variables.map(|(name, value)| assignment(name, &value)).collect();
+            // The installer reads this file, so it only names the one with the operator's values.
+            if !environment.variables.is_empty() {
+                lines.push_str(&format!(". {}\n", quoted(copy.as_os_str())));
+            }
             files::replace(&file, lines.as_bytes())
                 .map_err(|source| StartError::Environment { file: file.display().to_string(), source })?;
             match systemd::start(&postgres.unit, may_start).await {
@@ -87,6 +99,7 @@ pub async fn start(config: &Config, may_start: impl FnOnce() -> bool) -> Result<
                 // Not our process group: signals to the agent are not for PostgreSQL.
                 .process_group(0)
                 .env_remove("NOTIFY_SOCKET")
+                .envs(environment.variables.clone())
                 // For the messages before it has read its configuration.
                 .env("LC_MESSAGES", "C")
                 .envs(library::environment(config))
@@ -108,10 +121,14 @@ pub async fn start(config: &Config, may_start: impl FnOnce() -> bool) -> Result<
     }
 }
 
-/// Quoted for the unit's shell.
 fn assignment(name: &str, value: &OsStr) -> String {
+    format!("{name}={}\n", quoted(value))
+}
+
+/// For the unit's shell.
+fn quoted(value: &OsStr) -> String {
     let escape = |text: String, special| text.replace(special, &format!("\\{special}"));
-    format!("{name}=\"{}\"\n", ['\\', '"', '$', '`'].into_iter().fold(value.display().to_string(), escape))
+    format!("\"{}\"", ['\\', '"', '$', '`'].into_iter().fold(value.display().to_string(), escape))
 }
 
 /// Prepares a stopped data directory for changes. It cancels a pending start, which systemd could otherwise run on

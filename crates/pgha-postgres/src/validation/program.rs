@@ -12,12 +12,15 @@ use pgha_core::config::Config;
 use pgha_host::files;
 
 use crate::datadir::line::quote;
+use crate::process::environment::Environment;
 
 /// The program, and a directory in which it is shown files.
 pub(super) struct Program {
     postgres: PathBuf,
     data_dir: PathBuf,
     scratch: PathBuf,
+    /// A library may need it in order to load.
+    environment: Environment,
     /// How far the scratch directory is prepared.
     state: State,
 }
@@ -48,7 +51,9 @@ impl Program {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let scratch = config.run_dir.join(format!("try-out.{}", NEXT.fetch_add(1, Ordering::Relaxed)));
         let postgres = config.postgres.bin_dir.join("postgres");
-        Self { postgres, data_dir: config.postgres.data_dir.clone(), scratch, state: State::Absent }
+        // An agent does not start if the file is invalid.
+        let environment = Environment::read(config).unwrap_or_default();
+        Self { postgres, data_dir: config.postgres.data_dir.clone(), scratch, environment, state: State::Absent }
     }
 
     /// Checks each of these settings by itself; `None` if the binary cannot be run.
@@ -110,6 +115,7 @@ impl Program {
         ] {
             command.args(["-c", option]);
         }
+        command.envs(self.environment.variables.clone());
         command.current_dir("/").env("LC_ALL", "C").env_remove("NOTIFY_SOCKET");
         let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
         let begun = Instant::now();

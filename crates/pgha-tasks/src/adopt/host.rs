@@ -40,7 +40,7 @@ pub(super) struct Host {
     pub(super) root: PathBuf,
 }
 
-pub(super) fn state_directory(root: &Path) -> PathBuf {
+pub(crate) fn state_directory(root: &Path) -> PathBuf {
     root.join(STATE)
 }
 

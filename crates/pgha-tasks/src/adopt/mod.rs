@@ -27,3 +27,4 @@ mod tests;
 mod units;
 
 pub(crate) use dispatch::{change, inspect, is_detached};
+pub(crate) use host::state_directory;

@@ -9,6 +9,7 @@ use anyhow::{Context as _, ensure};
 use pgha_core::config::Config;
 use pgha_core::postgres::version::PgVersion;
 use pgha_host::files;
+use pgha_postgres::process::environment::Environment;
 use pgha_postgres::system::file::at;
 use rustix::process::{Pid, getpriority_process, setpriority_process};
 use tokio::process::Command;
@@ -88,6 +89,7 @@ impl Run<'_> {
         // The servers must not notify systemd in the agent's name.
         let is_inherited = |name: &str| !name.starts_with("PG") && name != "NOTIFY_SOCKET";
         command.env_clear().envs(std::env::vars_os().filter(|(name, _)| is_inherited(&name.to_string_lossy())));
+        command.envs(Environment::read(self.config)?.variables.into_iter().filter(|(name, _)| is_inherited(name)));
         command.env("LC_ALL", "C").env("PGOPTIONS", SESSION).env(processes::MARKER, &new).current_dir(&work);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
         let child = command.spawn().with_context(|| format!("cannot run {} on {host}", program.display()))?;

@@ -2,6 +2,7 @@
 
 mod acceptance;
 mod comparison;
+mod environment;
 mod logins;
 mod new_members;
 mod outside;

@@ -216,7 +216,9 @@ impl Context {
         let sources = cluster.adopt.iter().flat_map(|adoption| &adoption.hosts).map(|source| &source.host);
         let keys = cluster.hosts.iter().chain(sources).map(|host| host.ssh.key.as_deref());
         let source = cluster.external_source().and_then(|source| source.password_file.as_deref());
-        let files = keys.chain([source, self.options.sudo_password_file.as_deref()]).flatten();
+        let files = keys
+            .chain([source, cluster.environment.file.as_deref(), self.options.sudo_password_file.as_deref()])
+            .flatten();
         // The run does not create these files, and a read-only checkout must not prevent a recovery.
         if let Err(error) = gitignore::named_by(&self.options.inventory, files) {
             self.remark(format!("{error}; keep SSH keys and password files out of git yourself"));

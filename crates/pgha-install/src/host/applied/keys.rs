@@ -48,6 +48,9 @@ impl<'a> Keys<'a> {
         for (path, content) in files {
             keys.insert(None, &format!("the file {}", path.file_name().unwrap_or_default().display()), content);
         }
+        if cluster.environment.file.is_some() {
+            keys.insert(None, "the file of postgres.environment", cluster.environment.text().as_bytes());
+        }
         keys
     }
 

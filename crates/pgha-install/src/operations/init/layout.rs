@@ -57,6 +57,10 @@ impl<'a> Layout<'a> {
         self.member_with(Role::Haproxy).is_some()
     }
 
+    pub(crate) fn members(&self) -> usize {
+        self.hosts.iter().filter(|host| host.roles.contains(&Role::Postgres)).count()
+    }
+
     pub(crate) fn balancers(&self) -> impl Iterator<Item = &PlacedHost<'a>> {
         self.hosts.iter().filter(|host| host.roles.contains(&Role::Haproxy))
     }

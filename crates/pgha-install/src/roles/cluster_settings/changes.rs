@@ -33,6 +33,7 @@ pub fn changes(cluster: &Cluster, config: &ClusterConfig) -> Vec<SettingChange> 
         ));
         wanted.push(("synchronous_mode_strict", json!(synchronous == Synchronous::Strict)));
     }
+    wanted.extend(cluster.synchronous_node_count.map(|count| ("synchronous_node_count", json!(count))));
     if let Some(failsafe) = cluster.failsafe {
         wanted.push(("failsafe_mode", json!(failsafe)));
     }
@@ -82,6 +83,7 @@ mod tests {
         };
         assert_eq!(differing(""), [""; 0]);
         assert_eq!(differing("synchronous = \"on\", failsafe = true"), [""; 0]);
+        assert_eq!(differing("synchronous_node_count = 2"), ["synchronous_node_count null>2"]);
         assert_eq!(differing("failsafe = false"), ["failsafe_mode true>false"]);
         assert_eq!(differing("synchronous = \"quorum\""), ["synchronous_mode \"on\">\"quorum\""]);
         assert_eq!(differing("synchronous = \"strict\""), ["synchronous_mode_strict null>true"]);

@@ -3,6 +3,8 @@
 mod changes;
 pub(crate) mod defaults;
 mod failsafe;
+mod initial;
 pub(crate) mod strict;
 
 pub use changes::{SettingChange, changes};
+pub(crate) use initial::initial;

@@ -11,10 +11,10 @@ use pgha_core::postgres::version::PgVersion;
 use pgha_core::types::address::Address;
 use pgha_core::types::name::SlotName;
 use pgha_core::types::time::Millis;
-use pgha_core::wire::{MemberTags, PermanentSlot};
+use pgha_core::wire::{MemberTags, PermanentSlot, SynchronousMode};
+use pgha_inventory::Role;
 use pgha_inventory::model::{Archive, Cluster, Host, REST_PORT, ZOOKEEPER_TLS_PORT};
 use pgha_inventory::schedule::longest_interval;
-use pgha_inventory::{Role, Synchronous};
 use serde::Serialize;
 
 use super::authentication::client_ca;
@@ -23,7 +23,7 @@ use super::names::{AGENT_CERTIFICATE, CA_FILE, EXTERNAL_CA_FILE, ZOOKEEPER_CLIEN
 use super::tls::{TlsFiles, postgres_files};
 use super::{hba, in_place, libraries, memory};
 use crate::roles::blueprint::HostContext;
-use crate::roles::cluster_settings::{defaults, strict};
+use crate::roles::cluster_settings::{defaults, initial, strict};
 use crate::roles::template::{RenderError, Template};
 
 static AGENT_TOML: Template = Template::new("agent.toml", include_str!("../../../templates/agent.toml.tera"));
@@ -88,8 +88,9 @@ struct Values<'a> {
 /// the agent for nothing.
 #[derive(Serialize)]
 struct Bootstrap {
-    synchronous: String,
+    synchronous: SynchronousMode,
     synchronous_strict: bool,
+    synchronous_node_count: usize,
     strict_by_default: bool,
     failsafe: bool,
     parameters: Vec<Setting>,
@@ -280,26 +281,22 @@ fn bootstrap(context: &HostContext<'_>) -> Bootstrap {
     let cluster = context.cluster;
     if let Some(installed) = installed_config(context.facts).map(|config| config.bootstrap) {
         return Bootstrap {
-            // Booleans and strings are written alike in JSON and TOML.
-            synchronous: serde_json::to_string(&installed.synchronous_mode).unwrap_or_else(|_| "true".to_owned()),
+            synchronous: installed.synchronous_mode,
             synchronous_strict: installed.synchronous_mode_strict,
+            synchronous_node_count: installed.synchronous_node_count as usize,
             strict_by_default: installed.strict_by_default,
             failsafe: installed.failsafe_mode || cluster.failsafe.is_none(),
             parameters: settings(defaults::migrated(&cluster.parameters, installed.parameters)),
         };
     }
-    let synchronous = cluster.synchronous.unwrap_or_default();
+    let first = initial(cluster);
     Bootstrap {
-        synchronous: match synchronous {
-            Synchronous::Off => "false",
-            Synchronous::On | Synchronous::Strict => "true",
-            Synchronous::Quorum => "\"quorum\"",
-        }
-        .to_owned(),
-        synchronous_strict: synchronous == Synchronous::Strict || strict::is_initial(cluster),
+        synchronous: first.synchronous_mode,
+        synchronous_strict: first.synchronous_mode_strict,
+        synchronous_node_count: first.synchronous_node_count,
         strict_by_default: strict::is_initial(cluster),
         failsafe: cluster.failsafe.unwrap_or(true),
-        parameters: settings(defaults::initial()),
+        parameters: settings(first.parameters),
     }
 }
 

@@ -157,6 +157,7 @@ impl Preflight for Postgres {
             hooks::probe(cluster, probes);
             preflight::effect::probe(cluster, host, probes);
             probes.read(super::names::POSTGRES_ENVIRONMENT);
+            probes.files.insert(super::names::STARTED_VARIABLES.to_owned());
             if cluster.authentication.client_crl.is_some() {
                 probes.read(client_ca::SSL_CRL_FILE);
             }

@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::authentication::{client_ca, ldap};
 use super::installed::member_has_moved;
 use super::names::{
-    AGENT_CERTIFICATE, AGENT_PEM, CA_FILE, CONFIG, EXTERNAL_CA_FILE, POSTGRES_CERTIFICATE, SECRETS, TLS,
+    AGENT_CERTIFICATE, AGENT_PEM, CA_FILE, CONFIG, EXTERNAL_CA_FILE, POSTGRES_CERTIFICATE, SECRETS, TLS, VARIABLES,
     ZOOKEEPER_CA_FILE, ZOOKEEPER_CLIENT_CERTIFICATE,
 };
 use super::tls::{TlsFiles, postgres_files};
@@ -98,6 +98,9 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         steps.file(File::public(file, text).without_diff().owned(0o600, "postgres", "postgres"));
     }
     steps.file(File::public(SECRETS, secrets).without_diff().owned(0o640, "root", "postgres"));
+    steps.file(
+        File::public(VARIABLES, context.cluster.environment.text()).without_diff().owned(0o640, "root", "postgres"),
+    );
     let path = Path::new(SECRETS).with_file_name(NEW_DATABASE_FILE_NAME).display().to_string();
     let query = new_database_query(context.cluster, context.blueprint.secrets.replication_user());
     steps.file(File::public(path, query).without_diff().owned(0o640, "root", "postgres"));

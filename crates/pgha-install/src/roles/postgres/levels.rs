@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use pgha_core::config::Postgres;
 use pgha_core::postgres::parameters::start::libraries;
 use pgha_core::postgres::parameters::{defaults, preload};
+use pgha_inventory::model::{Cluster, Host};
 
+use super::libraries::settings as for_libraries;
 use crate::host::facts::Facts;
 
 type Parameters = BTreeMap<String, String>;
@@ -19,6 +21,14 @@ pub(super) fn stored(all: &BTreeMap<String, Facts>) -> Parameters {
 /// What the agent makes of the levels, by names in lower case.
 pub(super) fn effective(postgres: &Postgres, stored: &Parameters) -> Parameters {
     preload::layered(postgres.defaults.iter().chain(stored).chain(&postgres.parameters))
+}
+
+/// What the agent will write on a member that has no data yet, apart from sizes and the parameters that it owns.
+pub(crate) fn planned(cluster: &Cluster, host: &Host, stored: &Parameters) -> Parameters {
+    let mut lowest: Parameters =
+        defaults::of_agent().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    lowest.extend(for_libraries(cluster, &BTreeMap::new()));
+    preload::layered(lowest.iter().chain(stored).chain(&host.parameters_over(&cluster.parameters)))
 }
 
 /// What a change of `agent.toml` does that its lines do not show. It has no values, because they may be secrets.

@@ -11,7 +11,7 @@ mod in_place;
 pub(super) mod installed;
 pub(super) mod installed_version;
 mod leaks;
-mod levels;
+pub(super) mod levels;
 pub(super) mod libraries;
 mod memory;
 pub(crate) mod names;

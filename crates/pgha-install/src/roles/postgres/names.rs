@@ -14,6 +14,9 @@ pub(crate) const PGHACTL: &str = "/usr/local/bin/pghactl";
 
 pub(crate) const CONFIG: &str = "/etc/pgha/agent.toml";
 pub(crate) const SECRETS: &str = "/etc/pgha/secrets.toml";
+/// The variables of `postgres.environment`, and the copy that the agent has last started PostgreSQL with, if there were any.
+pub(in crate::roles) const VARIABLES: &str = "/etc/pgha/postgres.environment";
+pub(super) const STARTED_VARIABLES: &str = "/run/pgha/postgres.environment";
 /// Holds the lease and the WAL receiver's passwords until the host shuts down.
 pub(super) const RUN: &str = "/run/pgha";
 /// Holds the agent's journal and the diverged WAL that it has saved.

@@ -10,7 +10,7 @@ use pgha_inventory::model::Host;
 use pgha_preload::environment::{PARAMETER, REVISION, STARTED_WITH};
 
 use super::installed::installed_config;
-use super::names::{POSTGRES_ENVIRONMENT, POSTGRES_UNIT};
+use super::names::{POSTGRES_ENVIRONMENT, POSTGRES_UNIT, STARTED_VARIABLES};
 use super::{agent_config, levels, libraries, upgrade_state};
 use crate::host::content::Content;
 use crate::host::facts::Facts;
@@ -48,7 +48,8 @@ fn awaiting_restart(context: &HostContext<'_>) -> Result<Vec<String>, RenderErro
     let is_of_start = |name: &str| catalog.awaits_restart(name) || libraries::awaits_restart(name);
     let differs = |name: &&String| before.get(*name) != after.get(*name) && is_of_start(name);
     let library = lacks_library(context).then(|| PARAMETER.to_string_lossy().into_owned());
-    Ok(names.into_iter().filter(differs).cloned().chain(library).collect())
+    let environment = has_old_environment(context).then(|| "postgres.environment".to_owned());
+    Ok(names.into_iter().filter(differs).cloned().chain(library).chain(environment).collect())
 }
 
 /// What the run does to the members' parameters besides setting them, as clauses that each begin with a semicolon.
@@ -64,16 +65,32 @@ pub(super) fn side_effects(context: &HostContext<'_>) -> Result<String, RenderEr
     Ok(effects.iter().map(|effect| format!("; {effect}")).collect())
 }
 
-/// Whether PostgreSQL was started without this version's server library. During a pause or a major upgrade, restarts stay pending.
-pub(super) fn lacks_library(context: &HostContext<'_>) -> bool {
-    let (facts, all) = (context.facts, context.all);
+/// Why PostgreSQL needs a restart that no parameter shows.
+pub(super) fn outdated_start(context: &HostContext<'_>) -> Option<&'static str> {
+    let library = lacks_library(context).then_some("PostgreSQL must load pgha's library");
+    library.or_else(|| has_old_environment(context).then_some("PostgreSQL must get its new environment"))
+}
+
+/// During a pause or a major upgrade, restarts stay pending.
+fn may_restart(context: &HostContext<'_>) -> bool {
+    let all = context.all;
     let has_reserve = context.cluster.members().any(|member| upgrade_state::is_reserve(&member.name, all.values()));
-    if has_reserve || all.values().any(|facts| facts.paused) {
-        return false;
-    }
+    context.facts.runs(POSTGRES_UNIT) && !has_reserve && !all.values().any(|facts| facts.paused)
+}
+
+/// Whether PostgreSQL was started without this version's server library.
+fn lacks_library(context: &HostContext<'_>) -> bool {
     let current = format!("{STARTED_WITH}=\"{}\"", REVISION.to_string_lossy());
-    let environment = facts.files.get(POSTGRES_ENVIRONMENT).and_then(|file| file.text.as_deref());
-    facts.runs(POSTGRES_UNIT) && !environment.unwrap_or_default().lines().any(|line| line == current)
+    let environment = context.facts.files.get(POSTGRES_ENVIRONMENT).and_then(|file| file.text.as_deref());
+    may_restart(context) && !environment.unwrap_or_default().lines().any(|line| line == current)
+}
+
+/// Whether it was started with other variables than those of `postgres.environment`.
+fn has_old_environment(context: &HostContext<'_>) -> bool {
+    let environment = &context.cluster.environment;
+    let wanted = (!environment.variables.is_empty()).then(|| Content::new(environment.text().into_bytes()));
+    let started = context.facts.files.get(STARTED_VARIABLES).map(|file| file.sum.as_str());
+    may_restart(context) && started != wanted.as_ref().map(Content::sum)
 }
 
 /// The changed parameters of `host` that need a restart of PostgreSQL.

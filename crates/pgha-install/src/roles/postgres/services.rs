@@ -9,9 +9,9 @@ use super::authentication::{client_ca, ldap};
 use super::installed::{member_has_moved, member_has_returned};
 use super::names::{
     AGENT_BINARY, AGENT_CERTIFICATE, AGENT_UNIT, CONFIG, GUARD_BINARY, GUARD_UNIT, POSTGRES_UNIT, REHEARSAL_UNIT,
-    SECRETS, ZOOKEEPER_CLIENT_CERTIFICATE,
+    SECRETS, VARIABLES, ZOOKEEPER_CLIENT_CERTIFICATE,
 };
-use super::restarts::{FIXED, fixed_part, lacks_library, side_effects};
+use super::restarts::{FIXED, fixed_part, outdated_start, side_effects};
 use super::tls::{TlsFiles, postgres_files};
 use super::{agent_config, hba, in_place, upgrade_state};
 use crate::host::scripts::EMPTY_ARCHIVE;
@@ -56,7 +56,7 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     ] {
         steps.file(File::public(format!("/etc/systemd/system/{name}"), text));
     }
-    let mut inputs = vec![AGENT_BINARY];
+    let mut inputs = vec![AGENT_BINARY, VARIABLES];
     if let Archive::Directory { path } = &context.cluster.archive {
         let path = path.display().to_string();
         steps.directory("/etc/systemd/system/pgha-agent.service.d", 0o755, "root", "root");
@@ -90,7 +90,7 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     let mut unit = Unit::new(AGENT_UNIT)
         .restart_on(inputs)
         .restart_on_part(FIXED, fixed)
-        .restart_because(edited.or(lacks_library(context).then_some("PostgreSQL must load pgha's library")))
+        .restart_because(edited.or(outdated_start(context)))
         .reload_on([CONFIG, SECRETS]);
     let own = [AGENT_CERTIFICATE, ZOOKEEPER_CLIENT_CERTIFICATE].map(|kind| TlsFiles::of(kind, true));
     for TlsFiles { authority, file, .. } in own.into_iter().chain(postgres_files(context)) {

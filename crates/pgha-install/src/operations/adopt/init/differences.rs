@@ -10,7 +10,6 @@ use crate::operations::adopt::source::{ServerFacts, Survey, dcs_readers};
 
 pub(super) fn note(survey: &Survey, primary: &ServerFacts, in_place: bool, notes: &mut Notes) {
     let postgres = &primary.postgres;
-    let is_synchronous = !primary.setting("synchronous_standby_names").is_empty();
     for (applies, what, remedy) in [
         (
             true,
@@ -26,16 +25,6 @@ pub(super) fn note(survey: &Survey, primary: &ServerFacts, in_place: bool, notes
             primary.setting("archive_mode") != "off",
             "pgha's archive replaces the source's, and does not contain its backups",
             "stop the previous backup jobs at the cutover, and keep their repository apart",
-        ),
-        (
-            primary.patroni.is_none() && !is_synchronous,
-            "commits wait for a standby; with three or more members even if none is available",
-            "for asynchronous replication, set cluster.synchronous = \"off\"",
-        ),
-        (
-            primary.patroni.is_none() && is_synchronous,
-            "pgha chooses the synchronous standby, and with fewer than three members commits continue if there is none",
-            "to block them, set cluster.synchronous = \"strict\"",
         ),
         (
             in_place && primary.setting("unix_socket_directories") != "/var/run/postgresql",

@@ -3,10 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::path::Path;
+use std::time::Duration;
 
+use pgha_behavior::settings::environment::of_operator;
 use pgha_commands::adopt::survey::Postmaster;
+use pgha_commands::behavior::settings::ReadEnvironment;
 use pgha_core::postgres::version::PgVersion;
 use pgha_core::types::name::NodeName;
+use pgha_inventory::Environment;
 use pgha_inventory::model::Cluster;
 use pgha_ssh::SshError;
 
@@ -28,6 +32,8 @@ pub(super) struct Found {
     pub(super) platforms: BTreeMap<String, Platform>,
     /// The IP address of each host that was given by name.
     pub(super) resolved: BTreeMap<String, IpAddr>,
+    /// The primary's variables that pgha can give its own server; without a file if there are none.
+    pub(super) environment: Environment,
     pub(super) notes: Notes,
 }
 
@@ -118,11 +124,20 @@ impl Discovery<'_> {
         let refuse = |why: String| CommandError::Failed(format!("{}: {why}", host.address));
         let first = found.servers.first().map(|(_, server)| &server.postmaster);
         let postmaster = choose(&platform.postmasters, first, self.port).map_err(refuse)?.clone();
+        let request = ReadEnvironment(postmaster.clone());
+        let variables = remote.ask("read the server's environment", &request, Duration::from_secs(60)).await;
         let server = source::inspect(&remote, platform, postmaster).await;
         remote.session.close().await;
         let server = server.map_err(CommandError::failed)?;
         if server.unit().is_none() {
             return Err(refuse(UNMANAGED.to_owned()));
+        }
+        if !server.postgres.in_recovery {
+            let mut variables = of_operator(variables.map_err(CommandError::failed)?);
+            // The comparison before the cutover names the others.
+            variables.retain(|name, _| Environment::accepts(name));
+            let file = (!variables.is_empty()).then(|| self.path.with_extension("environment"));
+            found.environment = Environment { file, variables };
         }
         Ok(server)
     }

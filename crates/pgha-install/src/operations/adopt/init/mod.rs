@@ -6,6 +6,7 @@ mod delay;
 mod differences;
 mod discover;
 mod draft;
+mod durability;
 mod hooks;
 mod parameters;
 mod patroni;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use pgha_behavior::settings::is_english;
 use pgha_core::config::Tls;
 use pgha_core::observation::STANDBY_MINIMUMS;
 use pgha_core::postgres::parameters::start::{UnknownHost, misfits};
@@ -11,10 +12,9 @@ use pgha_core::postgres::version::PgVersion;
 use super::draft::{Kind, Notes, Section};
 use crate::operations::adopt::source::ServerFacts;
 
-/// Files of the source's layout, and the log, which goes to the journal in English.
-const LAYOUT: [&str; 10] = [
+/// Files of the source's layout, and the log, which goes to the journal.
+const LAYOUT: [&str; 9] = [
     "ident_file",
-    "lc_messages",
     "log_destination",
     "log_directory",
     "log_filename",
@@ -42,6 +42,7 @@ pub(super) fn translate(primary: &ServerFacts, version: PgVersion, notes: &mut N
     for (name, value) in primary.postgres.parameters.iter().filter(|(name, _)| !is_replaced(name)) {
         match value {
             None => omit(name, "its value may be a secret"),
+            Some(value) if name == "lc_messages" && is_english(value) => {}
             Some(_) if OF_ONE_HOST.contains(&name.as_str()) => omit(name, "it is specific to one host"),
             Some(value) if !name.is_ascii() || value.contains('\n') => omit(name, "the inventory cannot express it"),
             Some(value) => match catalog.check(name, value) {

@@ -12,7 +12,7 @@ use super::draft::{Kind, Notes, Section};
 pub(super) const SLOT_KEYS: [&str; 3] = ["slots", "permanent_slots", "permanent_replication_slots"];
 
 /// Cluster settings that have no key in the inventory, with the default of both Patroni and pgha.
-const SETTINGS: [(&str, &str); 8] = [
+const SETTINGS: [(&str, &str); 7] = [
     ("master_start_timeout", "300"),
     ("master_stop_timeout", "0"),
     ("maximum_lag_on_failover", "1048576"),
@@ -20,11 +20,11 @@ const SETTINGS: [(&str, &str); 8] = [
     ("member_slots_ttl", "1800"),
     ("primary_start_timeout", "300"),
     ("primary_stop_timeout", "0"),
-    ("synchronous_node_count", "1"),
 ];
 
-const HANDLED: [&str; 7] =
-    ["synchronous_mode", "synchronous_mode_strict", "failsafe_mode", "pause", "ttl", "loop_wait", "retry_timeout"];
+/// The keys that are translated, that time what pgha times differently, or that ask for what it always does.
+const HANDLED: &str = "synchronous_mode synchronous_mode_strict synchronous_node_count failsafe_mode pause \
+    ttl loop_wait retry_timeout primary_race_backoff manage_synchronized_standby_slots";
 
 /// The keys that are translated, as such or from the server's files, or that configure what pgha replaces: the DCS, the REST API's
 /// address and credentials, the bootstrap and Patroni's own process.
@@ -54,23 +54,6 @@ fn text(value: &Value) -> String {
 /// Adds keys to `[cluster]`.
 pub(super) fn settings(patroni: &Patroni, cluster: &mut Section, notes: &mut Notes) {
     let value = |key: &str| patroni.dynamic.get(key).map(text).unwrap_or_default();
-    let is_on = |key: &str| parse_bool(&value(key)) == Some(true);
-    let is_quorum = value("synchronous_mode").eq_ignore_ascii_case("quorum");
-    let mode = match (is_quorum || is_on("synchronous_mode"), is_on("synchronous_mode_strict")) {
-        (false, _) => "off",
-        (true, true) => "strict",
-        (true, false) if is_quorum => "quorum",
-        (true, false) => "on",
-    };
-    cluster.set("synchronous", mode);
-    if is_quorum && mode == "strict" {
-        let remedy =
-            "after the cutover, remove cluster.synchronous and run `pghactl config set synchronous_mode=quorum`";
-        notes.add(Kind::Untranslated, "the inventory cannot combine quorum and strict mode; it has strict", remedy);
-    } else if mode == "off" {
-        let what = "replication stays asynchronous, unlike pgha's default: a failover can lose commits";
-        notes.add(Kind::Difference, what, "remove cluster.synchronous");
-    }
     cluster.set_some("failsafe", parse_bool(&value("failsafe_mode")));
     match patroni.watchdog.to_ascii_lowercase().as_str() {
         "require" | "required" => cluster.set("watchdog", "required"),
@@ -87,8 +70,11 @@ pub(super) fn settings(patroni: &Patroni, cluster: &mut Section, notes: &mut Not
         changed.map(|(key, _)| format!("{key}={}", value(key))),
         "set them with `pghactl config set` after the cutover",
     );
-    let is_known =
-        |key: &str| HANDLED.contains(&key) || SLOT_KEYS.contains(&key) || SETTINGS.iter().any(|it| it.0 == key);
+    let is_known = |key: &str| {
+        HANDLED.split_whitespace().any(|it| it == key)
+            || SLOT_KEYS.contains(&key)
+            || SETTINGS.iter().any(|it| it.0 == key)
+    };
     notes.list(
         Kind::Untranslated,
         "Patroni's cluster settings",
@@ -105,6 +91,10 @@ pub(super) fn note_keys<'a>(members: impl Iterator<Item = &'a Patroni>, notes: &
         if keys.remove(key) {
             notes.add(Kind::Untranslated, format!("{key}: pgha never waits for a script"), remedy);
         }
+    }
+    if keys.remove("site") {
+        let remedy = "give each host its site as `zone`; commits then wait for a standby in another zone";
+        notes.add(Kind::Untranslated, "Patroni's sites", remedy);
     }
     let is_for_role = |key: &&str| {
         let list = key.strip_prefix("postgresql.").and_then(|key| key.split('.').next()).unwrap_or_default();

@@ -8,6 +8,7 @@ use pgha_core::wire::PermanentSlot;
 use pgha_inventory::model::Cluster;
 use pgha_inventory::network::AllowedNetwork;
 use pgha_inventory::{Manager, Synchronous};
+use serde_json::json;
 
 use super::discover::{Found, choose};
 use super::draft::Kind;
@@ -164,6 +165,41 @@ fn patroni_is_translated_in_place() {
         assert!(notes(&translation, Kind::Untranslated).contains(omitted), "{omitted}");
     }
     assert!(notes(&init(vec![leader], None).1, Kind::Blocker).contains("member pg-2"));
+}
+
+#[test]
+fn standbys_that_were_named_by_hand_stay_synchronous() {
+    let translated = |names: &str, dynamic: Option<serde_json::Value>| {
+        let mut servers = vec![
+            server(include_str!("recorded/server1.json"), Some(include_str!("recorded/patroni1.json"))),
+            server(include_str!("recorded/server2.json"), Some(include_str!("recorded/patroni2.json"))),
+        ];
+        for server in &mut servers {
+            set(server, "synchronous_standby_names", names);
+            match &dynamic {
+                Some(dynamic) => server.patroni.as_mut().unwrap().dynamic.clone_from(dynamic.as_object().unwrap()),
+                None => server.patroni = None,
+            }
+        }
+        let (cluster, translation) = init(servers, None);
+        let stays = notes(&translation, Kind::Difference).contains("stays asynchronous");
+        (cluster.synchronous, cluster.synchronous_node_count.map(std::num::NonZero::get), stays)
+    };
+    let (asynchronous, quorum) = (json!({}), json!({ "synchronous_mode": "quorum", "synchronous_node_count": 2 }));
+    assert_eq!(translated("pg-2", Some(asynchronous.clone())), (Some(Synchronous::Strict), None, false));
+    assert_eq!(translated("", Some(asynchronous)), (Some(Synchronous::Off), None, true));
+    assert_eq!(translated("ANY 1 (a)", Some(quorum)), (Some(Synchronous::Quorum), Some(2), false));
+    assert_eq!(translated("FIRST 2 (a, b)", None), (Some(Synchronous::Strict), Some(2), false));
+    assert_eq!(translated("", None), (None, None, false));
+}
+
+#[test]
+fn only_translated_messages_keep_their_locale() {
+    for (locale, is_kept) in [("en_US.UTF-8", false), ("de_DE.UTF-8", true)] {
+        let mut source = debian();
+        source.postgres.parameters.insert("lc_messages".to_owned(), Some(locale.to_owned()));
+        assert_eq!(init(vec![source], None).0.parameters.contains_key("lc_messages"), is_kept);
+    }
 }
 
 #[test]

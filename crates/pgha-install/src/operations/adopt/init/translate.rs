@@ -12,7 +12,7 @@ use toml::{Table, Value};
 
 use super::discover::Found;
 use super::draft::{Kind, Notes, Section};
-use super::{access, delay, differences, hooks, parameters, patroni};
+use super::{access, delay, differences, durability, hooks, parameters, patroni};
 use crate::operations::adopt::source::{Needs, Platform, ServerFacts, Survey, blockers};
 use crate::operations::init::host::HostArgument;
 use crate::operations::init::layout::Layout;
@@ -26,7 +26,7 @@ pub(super) struct Translation {
 }
 
 pub(super) fn translate(request: &Request<'_>, found: Found) -> Result<Translation, String> {
-    let Found { mut servers, mut platforms, resolved, mut notes } = found;
+    let Found { mut servers, mut platforms, resolved, environment, mut notes } = found;
     // The layouts expect the primary on the first host.
     servers.sort_by_key(|(_, server)| server.postgres.in_recovery);
     platforms.extend(servers.iter().map(|(host, server)| (host.address.clone(), server.platform.clone())));
@@ -45,13 +45,18 @@ pub(super) fn translate(request: &Request<'_>, found: Found) -> Result<Translati
         .filter_map(|it| Some((it.name.clone(), platforms.get(&it.argument.address)?.clone())))
         .collect();
 
-    let mut text = cluster(request, primary, version, &mut notes).render("[cluster]");
+    let mut text = cluster(request, primary, &layout, version, &mut notes).render("[cluster]");
     text.push_str(&format!("\n{}", text::ssh(request)));
     text.push_str(&ports(request, &layout, primary, &platforms));
     if in_place && primary.patroni.as_ref().is_some_and(|it| it.plain_http) {
         text.push_str("\n# For balancers that check Patroni over plain HTTP.\n[rest]\nclear = \"checks\"\n");
     }
-    text.push_str(&postgres(request, primary, version, in_place, &mut notes).render("[postgres]"));
+    let mut section = postgres(request, primary, version, in_place, &mut notes);
+    section.set_some(
+        "environment",
+        environment.file.as_deref().and_then(Path::file_name).map(|it| it.display().to_string()),
+    );
+    text.push_str(&section.render("[postgres]"));
     let build = primary.platform.packages.get(&version.server_package());
     if !in_place && build.is_some_and(|build| build.contains("pgdg")) {
         text.push_str("\n# The source's packages are from apt.postgresql.org.\n[postgres.repository]\n");
@@ -143,13 +148,20 @@ fn table<'a>(entries: impl IntoIterator<Item = (&'a str, Option<Value>)>) -> Tab
     entries.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect()
 }
 
-fn cluster(request: &Request<'_>, primary: &ServerFacts, version: PgVersion, notes: &mut Notes) -> Section {
+fn cluster(
+    request: &Request<'_>,
+    primary: &ServerFacts,
+    layout: &Layout<'_>,
+    version: PgVersion,
+    notes: &mut Notes,
+) -> Section {
     let scope = primary.patroni.as_ref().map(|it| it.scope.as_str());
     let scope = scope.filter(|scope| ClusterName::try_from(*scope).is_ok());
     let mut section = Section::default();
     section.set("name", request.name.or(scope).unwrap_or(request.name()));
     section.set("postgres", i64::from(version.major()));
     section.set("port", i64::from(primary.postmaster.port));
+    durability::translate(primary, layout.members(), &mut section, notes);
     if let Some(patroni) = &primary.patroni {
         patroni::settings(patroni, &mut section, notes);
     }

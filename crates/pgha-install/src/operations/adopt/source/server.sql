@@ -49,7 +49,8 @@ SELECT jsonb_build_object(
     'databases', ARRAY(SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2 ORDER BY 1),
     'locales', ARRAY(SELECT unnest(ARRAY[datcollate, datctype]::text[]) FROM pg_database
         UNION SELECT split_part(entry, '=', 2) FROM pg_db_role_setting, unnest(setconfig) AS entry WHERE entry ~ '^lc_'
-        UNION SELECT value FROM parameters WHERE name IN ('lc_monetary', 'lc_numeric', 'lc_time')),
+        UNION SELECT value FROM parameters WHERE name IN ('lc_monetary', 'lc_numeric', 'lc_time')
+            OR name = 'lc_messages' AND value !~* '^en'),
     'tablespaces', ARRAY(SELECT path FROM pg_tablespace, pg_tablespace_location(oid) AS path WHERE path LIKE '/%' ORDER BY 1),
     'slots', ARRAY(SELECT jsonb_build_object('name', slot_name, 'database', database, 'plugin', plugin, 'active', active)
         FROM pg_replication_slots WHERE NOT temporary ORDER BY slot_name),

@@ -1,1 +1,0 @@
-//! The effective settings, the environment, and the durability of a commit.
