@@ -17,7 +17,7 @@
 //!
 //! Code that one operation needs is in that operation's folder, and moves to `engine` when a second one needs it. An
 //! operation imports another only to run or to report a part of it. Two things stay below even if one operation uses them:
-//! what a role needs on a host, and the events, which are one released format. `tests/architecture.rs` lists the
+//! what a role needs on a host, and the events, which are one released format. `tests/local/architecture.rs` lists the
 //! imports between operations.
 
 #![forbid(unsafe_code)]

@@ -90,7 +90,7 @@ fn sweep_first(share: usize) -> Sweep {
 
 #[test]
 fn the_first_histories_of_each_kind_hold() {
-    sweep_first(5);
+    sweep_first(20);
 }
 
 /// Between them, the histories reach every decision, and none is a dead end.

@@ -147,7 +147,7 @@ fn summaries(plan: &HostPlan) -> Vec<&str> {
 fn released_systemd_units() {
     let keep = tempfile::tempdir().unwrap();
     let optional = "\n[pooler]\n[haproxy]\nvirtual_ip = '10.77.0.100'\nvirtual_ip_interface = 'eth0'\n";
-    let text = [include_str!("../../../inventory/lab.toml"), optional].concat();
+    let text = [include_str!("../../../../inventory/lab.toml"), optional].concat();
     let mut cluster = Cluster { firewall: true, ..pgha_inventory::parse("lab.toml", &text).unwrap() };
     cluster.hosts[2].cluster_address = "db3".parse().unwrap();
     let blueprint = blueprint(cluster, keep.path());
@@ -169,7 +169,7 @@ fn released_systemd_units() {
 fn installed_on(output: &str) -> String {
     let keep = tempfile::tempdir().unwrap();
     let optional = "\n[pooler]\n[haproxy]\nvirtual_ip = '10.77.0.100'\nvirtual_ip_interface = 'eth0'\n";
-    let text = [include_str!("../../../inventory/lab.toml"), optional].concat();
+    let text = [include_str!("../../../../inventory/lab.toml"), optional].concat();
     let blueprint = blueprint(pgha_inventory::parse("lab.toml", &text).unwrap(), keep.path());
     let mut all = String::new();
     for host in &blueprint.cluster.hosts {

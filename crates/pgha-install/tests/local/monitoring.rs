@@ -15,9 +15,9 @@ use pgha_install::roles::registry;
 use serde_json::Value;
 use tempfile::TempDir;
 
-const RULES: &str = include_str!("../monitoring/pgha.rules.yml");
-const RULE_TESTS: &str = include_str!("../monitoring/pgha.rules.test.yml");
-const DASHBOARD: &str = include_str!("../monitoring/pgha.dashboard.json");
+const RULES: &str = include_str!("../../monitoring/pgha.rules.yml");
+const RULE_TESTS: &str = include_str!("../../monitoring/pgha.rules.test.yml");
+const DASHBOARD: &str = include_str!("../../monitoring/pgha.dashboard.json");
 
 const HOSTS: &str = "hosts = [
     { name = 'db1', address = '192.0.2.1', cluster_address = '10.0.0.1', roles = ['postgres', 'zookeeper'] },
@@ -99,7 +99,7 @@ fn the_rules_pass_their_unit_tests() {
 
 #[test]
 fn each_alert_has_a_severity_tests_and_its_own_section_of_the_manual() {
-    let guide = include_str!("../../../docs/guides/alerts.md");
+    let guide = include_str!("../../../../docs/guides/alerts.md");
     for (name, rule) in alerts() {
         let link = format!("alerts.md#{}", name.to_lowercase());
         let severity =
@@ -117,7 +117,7 @@ fn each_alert_has_a_severity_tests_and_its_own_section_of_the_manual() {
 /// The agent's test `released_metrics` checks that it exports everything on that list.
 #[test]
 fn the_agent_exports_every_metric_that_is_queried() {
-    let exported: BTreeSet<_> = include_str!("../../pgha-interface/released/metrics.txt").lines().collect();
+    let exported: BTreeSet<_> = include_str!("../../../pgha-interface/released/metrics.txt").lines().collect();
     let queried = metrics(&["pgha_", "patroni_"]);
     assert!(queried.len() > 30 && queried.is_subset(&exported), "{:?}", queried.difference(&exported));
 }
