@@ -3,6 +3,7 @@
 pub mod adopt;
 pub mod behavior;
 pub mod bundle;
+pub mod drill;
 mod envelope;
 pub mod measure;
 

@@ -7,6 +7,7 @@
 //!  behavior        what the comparison before a move asks of a host
 //!  adopt           surveys and controls the source of an adoption
 //!  host            what pgha's units run beside ZooKeeper, HAProxy, keepalived and PostgreSQL
+//!  drill           isolates a host
 //!  measure         the disks and the network of a host
 //!  major           a major upgrade and its rehearsal
 //!  restore         a restored copy, a restore test or a clone
@@ -20,6 +21,7 @@
 mod adopt;
 pub mod backup;
 mod behavior;
+mod drill;
 pub mod host;
 pub mod major;
 mod measure;

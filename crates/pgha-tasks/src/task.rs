@@ -8,11 +8,12 @@ use nix::sys::stat::{Mode, umask};
 use pgha_commands::adopt::survey::{DescribeHost, DescribePatroni, FindServer, LogIn};
 use pgha_commands::adopt::{Change, Inspect, IsDetached};
 use pgha_commands::behavior::settings::{ParseSettings, ReadEnvironment, ReadSettings, RecallSource, RecordSource};
+use pgha_commands::drill::Isolate;
 use pgha_commands::measure::Measure;
 use pgha_commands::{Failure, Request};
 
 use crate::behavior::settings;
-use crate::{adopt, measure};
+use crate::{adopt, drill, measure};
 
 const SAME_VERSION: &str = "use the programs of the same version as pgha-install";
 
@@ -32,6 +33,7 @@ pub fn execute(name: &str) -> ExitCode {
         DescribePatroni::NAME => serve(|request| adopt::patroni::describe(&request)),
         FindServer::NAME => serve(|request| adopt::survey::find_server(&request)),
         LogIn::NAME => serve(|request| adopt::survey::log_in(&request)),
+        Isolate::NAME => serve(|request| drill::isolate(&request)),
         Measure::NAME => serve(|request| Ok(measure::run(&request))),
         _ => reply::<()>(&Err(Failure::new(format!("this pgha-agent has no task {name}")).with_remedy(SAME_VERSION))),
     }

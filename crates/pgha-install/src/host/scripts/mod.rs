@@ -7,7 +7,6 @@ pub(crate) const CLOSED_PORTS: ScriptFile = ScriptFile(include_str!("closed-port
 pub(crate) const DELETE_DATA: ScriptFile = ScriptFile(include_str!("delete-data.sh"));
 pub(crate) const EACH_DATABASE: ScriptFile = ScriptFile(include_str!("each-database.sh"));
 pub(crate) const EMPTY_ARCHIVE: ScriptFile = ScriptFile(include_str!("empty-archive.sh"));
-pub(crate) const ISOLATE: ScriptFile = ScriptFile(include_str!("isolate.sh"));
 pub(crate) const LISTEN: ScriptFile = ScriptFile(include_str!("listen.sh"));
 pub(crate) const LOCK: ScriptFile = ScriptFile(include_str!("lock.sh"));
 pub(crate) const OPEN_PORTS: ScriptFile = ScriptFile(include_str!("open-ports.sh"));

@@ -1,8 +1,8 @@
 //! Injects the faults on the primary's host. None of them needs the installer in order to end.
 
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use pgha_commands::drill::{Isolate, Partition};
 use pgha_inventory::model::{Cluster, Host};
 use pgha_ssh::quote;
 use tokio::time::{sleep, timeout};
@@ -11,13 +11,13 @@ use super::plan::isolation;
 use super::targets::Targets;
 use crate::host::force;
 use crate::host::remote::Remote;
-use crate::host::scripts::ISOLATE;
 use crate::output::event::Failure;
 use crate::roles::keepalived;
 use crate::roles::postgres::names::{PGHACTL, POSTGRES_UNIT};
 
 /// `pghactl` gives up earlier.
 const SWITCHOVER_TIMEOUT: Duration = Duration::from_secs(180);
+const NFT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Without `--force`, a long transaction through the pooler calls the switchover off.
 pub(super) async fn switch_over(
@@ -47,23 +47,24 @@ pub(super) async fn require_nftables(cluster: &Cluster, member: &Remote<'_>) -> 
         .run_checked("check for nftables", "nft list tables >/dev/null")
         .await
         .map_err(|failure| Failure { hint: Some("install nftables there, or omit --isolate".to_owned()), ..failure })?;
-    member.run_checked("check the rules for --isolate", &isolation_command("check", cluster, member.host)).await
+    member.ask("check the rules for --isolate", &Isolate::Check(partition(cluster, member.host)), NFT_TIMEOUT).await
 }
 
 /// It spares the SSH ports of all hosts, because the control node may be any of them. A forwarded port usually leads to 22.
-fn isolation_command(verb: &str, cluster: &Cluster, victim: &Host) -> String {
-    let ports: BTreeSet<u16> = cluster.hosts.iter().map(|host| host.ssh.port).chain([22]).collect();
-    let ports = ports.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
-    let seconds = isolation(cluster).as_secs().to_string();
-    let peers = cluster.hosts.iter().filter(|host| host.name != victim.name).map(|host| host.cluster_address.as_str());
-    ISOLATE.command([verb, seconds.as_str(), ports.as_str(), keepalived::names::CONFIG].into_iter().chain(peers))
+fn partition(cluster: &Cluster, victim: &Host) -> Partition {
+    let peers = cluster.hosts.iter().filter(|host| host.name != victim.name);
+    Partition {
+        peers: peers.map(|host| host.cluster_address.as_str().to_owned()).collect(),
+        seconds: isolation(cluster).as_secs(),
+        ssh_ports: cluster.hosts.iter().map(|host| host.ssh.port).chain([22]).collect(),
+        keepalived: keepalived::names::CONFIG.into(),
+    }
 }
 
 /// Cuts the primary off from the inventory's other hosts. Returns when the isolation has expired, or after Ctrl-C.
 pub(super) async fn isolate(targets: &Targets<'_>, primary: &Remote<'_>, step: &str) -> Result<(), Failure> {
     let length = isolation(targets.cluster);
-    let command = isolation_command("begin", targets.cluster, primary.host);
-    primary.run_checked(step, &command).await?;
+    primary.ask(step, &Isolate::Begin(partition(targets.cluster, primary.host)), NFT_TIMEOUT).await?;
     let began = Instant::now();
     targets.hosts.report_wait(primary, step, &format!("isolated for {} s", length.as_secs()));
     while began.elapsed() < length && !targets.hosts.options.interrupt.is_requested() {
@@ -78,5 +79,5 @@ pub(super) async fn isolate(targets: &Targets<'_>, primary: &Remote<'_>, step: &
 }
 
 pub(super) async fn end_isolation(member: &Remote<'_>, step: &str) -> Result<(), Failure> {
-    member.run_checked(step, &ISOLATE.command(["end"])).await
+    member.ask(step, &Isolate::End, NFT_TIMEOUT).await
 }

@@ -4,12 +4,11 @@ use std::net::TcpStream;
 
 use anyhow::{Result, ensure};
 use pgha_lab::{Host, faults::CONVERGED, wait::until, within};
+use serde_json::{Value, json};
 
 use super::setup::{VIRTUAL_IP, WRITE_PORT};
 use super::virtual_ip::{KEEPALIVED, await_holding, balancers, holds, stays_on};
 use crate::site::Site;
-
-const ISOLATE: &str = include_str!("../../../../pgha-install/src/host/scripts/isolate.sh");
 
 /// The primary reports each stopped keepalived, and that the address is down.
 pub(crate) fn stopped_keepalived(site: &Site<'_>) -> Result<String> {
@@ -50,11 +49,13 @@ fn keeps_its_client(site: &Site<'_>) -> Result<()> {
     await_output(&holder, &last_result, |line| line.contains("succeeded"))?;
     await_output(&backup, &last_result, |line| !line.contains("succeeded"))?;
 
-    backup.run(&format!("set -- begin 30 22 /etc/pgha/keepalived.conf {}\n{ISOLATE}", holder.address()))?;
+    let isolate = |request: Value| backup.run(&format!("echo '{request}' | pgha-agent task isolate"));
+    let (peer, keepalived) = (holder.address().to_string(), "/etc/pgha/keepalived.conf");
+    isolate(json!({"begin": {"peers": [peer], "seconds": 30, "ssh_ports": [22], "keepalived": keepalived}}))?;
     let claimed = await_holding(&backup);
     let connects = |port: u16| backup.run(&format!("timeout 2 bash -c ': <>/dev/tcp/{}/{port}'", holder.address()));
     let (ssh, pooler) = (connects(22), connects(WRITE_PORT));
-    backup.run(&format!("set -- end\n{ISOLATE}"))?;
+    isolate(json!("end"))?;
     claimed?;
     ssh?;
     ensure!(pooler.is_err(), "the isolated host reaches its peer's pooler");
