@@ -7,12 +7,13 @@ use std::process::ExitCode;
 use nix::sys::stat::{Mode, umask};
 use pgha_commands::adopt::survey::{DescribeHost, DescribePatroni, FindServer, LogIn};
 use pgha_commands::adopt::{Change, Inspect, IsDetached};
+use pgha_commands::behavior::outside::{Ask, Carry, Derive, Fetch};
 use pgha_commands::behavior::settings::{ParseSettings, ReadEnvironment, ReadSettings, RecallSource, RecordSource};
 use pgha_commands::drill::Isolate;
 use pgha_commands::measure::Measure;
 use pgha_commands::{Failure, Request};
 
-use crate::behavior::settings;
+use crate::behavior::{outside, settings};
 use crate::{adopt, drill, measure};
 
 const SAME_VERSION: &str = "use the programs of the same version as pgha-install";
@@ -34,6 +35,10 @@ pub fn execute(name: &str) -> ExitCode {
         FindServer::NAME => serve(|request| adopt::survey::find_server(&request)),
         LogIn::NAME => serve(|request| adopt::survey::log_in(&request)),
         Isolate::NAME => serve(|request| drill::isolate(&request)),
+        Derive::NAME => serve(|request| outside::derive(&request)),
+        Ask::NAME => serve(|request| outside::ask(&request)),
+        Fetch::NAME => serve(|request| outside::fetch(&request)),
+        Carry::NAME => serve(|request| outside::carry(&request)),
         Measure::NAME => serve(|request| Ok(measure::run(&request))),
         _ => reply::<()>(&Err(Failure::new(format!("this pgha-agent has no task {name}")).with_remedy(SAME_VERSION))),
     }

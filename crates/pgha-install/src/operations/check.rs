@@ -24,7 +24,6 @@ pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
         // The hosts are measured even if a check has failed, so that one run shows all problems.
         let mut failures = stages::preflight_failures(hosts, &facts);
         failures.extend(stages::version_failures(hosts, &facts).await);
-        failures.extend(stages::time_zone_failures(hosts, &facts).await);
         let survey = measure(hosts, &measurements::path(&context.options.inventory)).await;
         let plans = blueprint.cluster.hosts.iter().filter(|host| facts.contains_key(host.name.as_str()));
         let plans = plans.filter_map(|host| HostPlan::make(&blueprint, host, &facts).ok());

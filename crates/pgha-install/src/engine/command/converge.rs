@@ -48,7 +48,6 @@ async fn run_passes(
         for pass in 1..=MAX_PASSES {
             stages::preflight(hosts, &facts)?;
             stages::probe_versions(hosts, &facts).await?;
-            hosts.require_none(stages::time_zone_failures(hosts, &facts).await)?;
             stages::read_catalog(hosts, &mut facts).await?;
             let mut plan = stages::plan(hosts, &facts)?;
             stages::probe_ports(hosts, &facts, &plan).await?;

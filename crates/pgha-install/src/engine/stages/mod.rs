@@ -22,7 +22,6 @@ mod package_directory;
 mod plan;
 mod preflight;
 mod sources;
-mod time_zones;
 mod versions;
 
 pub(crate) use apply::begin_apply;
@@ -38,5 +37,4 @@ pub(crate) use hosts::{Hosts, RunOptions};
 pub(crate) use plan::{MAX_PASSES, plan, plan_maintenance, show_plan};
 pub(crate) use preflight::{preflight, preflight_failures, probe_ports};
 pub(crate) use sources::query_sources;
-pub(crate) use time_zones::time_zone_failures;
 pub(crate) use versions::{probe_versions, version_failures};

@@ -60,8 +60,6 @@ pub struct Facts {
     pub locales: BTreeSet<String>,
     /// Whether a member with apt lacks time zone names such as `US/Eastern`.
     pub lacks_legacy_time_zones: bool,
-    /// The time zones of the server, its roles and its databases, on the leader.
-    pub time_zones: BTreeSet<String>,
     /// Watchdog devices, each with its group.
     pub watchdogs: BTreeMap<String, String>,
     /// Watchdog devices that cannot be disarmed.

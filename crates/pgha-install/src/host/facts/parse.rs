@@ -156,7 +156,6 @@ impl Facts {
                 ["database", name] => _ = facts.databases.insert((*name).to_owned()),
                 ["pooler_lookup", name, sum] => _ = facts.pooler_lookup.insert((*name).to_owned(), (*sum).to_owned()),
                 ["lacks_legacy_time_zones"] => facts.lacks_legacy_time_zones = true,
-                ["time_zone", name] => _ = facts.time_zones.insert((*name).to_owned()),
                 ["ssl", state] => facts.postgres_ssl = *state == "on",
                 ["done"] => complete = true,
                 _ => {}

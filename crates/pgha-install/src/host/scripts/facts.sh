@@ -188,9 +188,6 @@ export PGCONNECT_TIMEOUT=10
         union all select 'database', datname from pg_database where datname !~ '[[:cntrl:]]'
         union all select 'password_role', translate(rolname, E'\t\n\r', '???')::name from pg_authid
             where rolcanlogin and not rolsuper and rolpassword is not null
-        union all select 'time_zone', split_part(entry, '=', 2)::name from pg_db_role_setting, unnest(setconfig) entry
-            where entry ilike 'timezone=%'
-        union all select 'time_zone', setting::name from pg_file_settings where name ilike any ('{timezone,log_timezone}')
         union all select 'ssl', current_setting('ssl')::name" \
     -F "$tab" 2>/dev/null
 query() {

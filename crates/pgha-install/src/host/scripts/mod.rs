@@ -18,7 +18,6 @@ pub(crate) const REMOVE_STATE: ScriptFile = ScriptFile(include_str!("remove-stat
 pub(crate) const RETIRE_ZOOKEEPER: ScriptFile = ScriptFile(include_str!("retire-zookeeper.sh"));
 pub(crate) const RUN_UNIT: ScriptFile = ScriptFile(include_str!("run-unit.sh"));
 pub(crate) const SYNC_COUNT: ScriptFile = ScriptFile(include_str!("sync-count.sh"));
-pub(crate) const UNKNOWN_TIME_ZONES: ScriptFile = ScriptFile(include_str!("unknown-time-zones.sh"));
 pub(crate) const UPLOAD: ScriptFile = ScriptFile(include_str!("upload.sh"));
 pub(crate) const WRITE_FILE: ScriptFile = ScriptFile(include_str!("write-file.sh"));
 

@@ -19,7 +19,7 @@ pub(crate) fn installs_packages(id: &str) -> bool {
 }
 
 /// Whether the run installs them on a member. They are optional, because a mirror or a package directory may lack them.
-pub(crate) fn installs_legacy_time_zones(host: &Host, facts: &Facts) -> bool {
+fn installs_legacy_time_zones(host: &Host, facts: &Facts) -> bool {
     // A host's own lists say nothing about its package directory.
     let is_offer_known = host.package_directory.is_none() || facts.sources.is_some();
     facts.lacks_legacy_time_zones && is_offer_known && facts.candidates.contains_key(LEGACY_TIME_ZONES)

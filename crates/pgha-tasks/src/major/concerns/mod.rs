@@ -3,7 +3,6 @@
 pub(super) mod collations;
 pub(super) mod concern;
 pub(super) mod extensions;
-mod libraries;
 pub(super) mod partitions;
 mod replication;
 pub(super) mod settings;

@@ -7,7 +7,7 @@ use pgha_core::config::{Config, Postgres};
 use pgha_core::postgres::version::PgVersion;
 use pgha_core::upgrade::Concern;
 
-use super::{collations, concern, libraries, replication, settings, sql};
+use super::{collations, concern, replication, settings, sql};
 
 pub(crate) async fn check(config: &Config, to: PgVersion, bin_dir: &Path) -> anyhow::Result<Vec<Concern>> {
     let mut concerns = incompatibilities(config, to, bin_dir).await?;
@@ -26,14 +26,13 @@ pub(crate) async fn check(config: &Config, to: PgVersion, bin_dir: &Path) -> any
     Ok(concern::sorted(concerns))
 }
 
-/// What the new version lacks or rejects on this host. All of it blocks the upgrade.
+/// What the new version rejects on this host. All of it blocks the upgrade.
 pub(crate) async fn incompatibilities(config: &Config, to: PgVersion, bin_dir: &Path) -> anyhow::Result<Vec<Concern>> {
     let (name, from) = (&config.name, config.postgres.version);
     ensure!(to.major() > from.major(), "{name} runs PostgreSQL {from}, so {to} is no upgrade; choose a later version");
     let new = Postgres { version: to, bin_dir: bin_dir.to_owned(), ..config.postgres.clone() };
     let all = settings::read(config).await?;
-    let mut concerns = libraries::check(config, &new, &all).await?;
-    concerns.extend(settings::check(config, &new, &all));
+    let mut concerns = settings::check(config, &new, &all);
     concerns.extend(settings::check_hba(config, to)?);
     Ok(concerns)
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::{try_join, try_join_all};
+use pgha_behavior::outside::fingerprint;
 use pgha_inventory::model::Cluster;
 use pgha_ssh::quote;
 use serde::de::DeserializeOwned;
@@ -52,8 +53,9 @@ impl<'a> CollationCheck<'a> {
 
     /// Fails unless each collation in use behaves on all new members as on the old leader. It writes nothing.
     pub(crate) async fn compare(&self) -> Result<(), Failure> {
-        let new = try_join_all(self.new.iter().map(|it| it.rows::<Fingerprint>(COMPARE, FINGERPRINTS_SQL)));
-        let (old, new) = try_join(self.old.rows::<Fingerprint>(COMPARE, FINGERPRINTS_SQL), new).await?;
+        let sql = FINGERPRINTS_SQL.replace(":fingerprint", &fingerprint("%1$s"));
+        let new = try_join_all(self.new.iter().map(|it| it.rows::<Fingerprint>(COMPARE, &sql)));
+        let (old, new) = try_join(self.old.rows::<Fingerprint>(COMPARE, &sql), new).await?;
         for (server, own) in self.new.iter().zip(new) {
             let lines = evidence::differences(&old, &own);
             if !lines.is_empty() {

@@ -1,1 +1,0 @@
-//! What the catalogs refer to outside the data directory.
