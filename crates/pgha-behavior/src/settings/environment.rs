@@ -6,10 +6,11 @@ use super::server::Values;
 use crate::difference::Difference;
 
 /// The variables that a program sets for itself. A `*` stands for any rest.
-const NOT_THE_OPERATORS: [&str; 7] = [
+const NOT_THE_OPERATORS: [&str; 8] = [
     // systemd.
     "INVOCATION_ID JOURNAL_STREAM LISTEN_* MAINPID* MANAGERPID* MEMORY_PRESSURE_* NOTIFY_SOCKET PIDFILE SYSTEMD_* WATCHDOG_*",
     "CACHE_DIRECTORY CONFIGURATION_DIRECTORY CREDENTIALS_DIRECTORY LOGS_DIRECTORY RUNTIME_DIRECTORY STATE_DIRECTORY",
+    "DEBUG_INVOCATION LOG_NAMESPACE TRIGGER_* container",
     // A login, and the shell.
     "_ BASH_* DBUS_* HOME LOGNAME MAIL OLDPWD PWD SHELL SHLVL SSH_* SUDO_* TERM USER XDG_*",
     // PostgreSQL takes its locale from the database and from its parameters.

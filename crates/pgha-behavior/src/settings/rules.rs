@@ -85,6 +85,10 @@ pub(super) fn is_kept(name: &str, before: &str, after: &str) -> bool {
     match name {
         _ if before == after => true,
         "lc_messages" => is_english(before) && is_english(after),
+        // A build that has its own directory has the default in there.
+        "krb_server_keyfile" => {
+            [before, after].iter().all(|it| it.starts_with("FILE:") && it.ends_with("/etc/krb5.keytab"))
+        }
         "timezone" => before.eq_ignore_ascii_case(after),
         _ if AT_LEAST.contains(&name) => rank(before).zip(rank(after)).is_some_and(|(before, after)| before <= after),
         _ if preload::PARAMETERS.contains(&name) => {
