@@ -60,16 +60,18 @@ impl Comparison {
         host: &str,
         new: &Answers,
     ) -> Option<Difference> {
-        let (what, fails) = match (self.old.get(probe)?, new.get(probe)?) {
+        let (what, is_certain) = match (self.old.get(probe)?, new.get(probe)?) {
             (Ok(old), Ok(new)) => (self.change(probe, old, new)?, *kind == Kind::Library),
-            (old, Err(new)) if old.is_ok() || new.is_missing => (format!("fails: {}", new.message), true),
+            // A library may have another reason to refuse a scratch server.
+            (old, Err(new)) if old.is_ok() || new.is_missing => {
+                (format!("fails: {}", new.message), new.is_missing || *kind == Kind::Locale)
+            }
             _ => return None,
         };
         let (word, noun, remedy) = words(*kind);
-        // pg_upgrade creates these objects again, and a database without its locale refuses all connections.
-        let is_restored = matches!(kind, Kind::Library | Kind::Extension | Kind::Dictionary | Kind::Collation);
-        let is_loaded = matches!(probe, Probe::Parameter { .. } | Probe::Script(_));
-        let is_fatal = fails && is_loaded && (*kind == Kind::Locale || self.is_upgrade && is_restored);
+        // A database without its locale refuses all connections, and pg_upgrade loads every library.
+        let is_vital = *kind == Kind::Locale || self.is_upgrade && matches!(kind, Kind::Library | Kind::Extension);
+        let is_fatal = is_certain && is_vital && matches!(probe, Probe::Parameter { .. } | Probe::Script(_));
         let what = format!("on {host}, the {noun} {subject} {what}");
         Some(Difference { is_fatal, ..Difference::new(word, subject, what, remedy) })
     }
@@ -147,7 +149,8 @@ mod tests {
         assert_eq!(library(refusal(false), refusal(false), plain), "");
         assert_eq!(library(refusal(false), refusal(true), plain), "on b, the library x fails: no");
         assert_eq!(library(one(), none(), upgrade), "on b, the library x lacks the function f!");
-        assert_eq!(verdict(Kind::Module, &script, none(), refusal(false), upgrade), "on b, the module x fails: no");
+        assert_eq!(library(none(), refusal(false), upgrade), "on b, the library x fails: no");
+        assert_eq!(verdict(Kind::Module, &script, none(), refusal(true), upgrade), "on b, the module x fails: no");
         assert_eq!(verdict(Kind::Locale, &script, none(), refusal(false), plain), "on b, the locale x fails: no!");
     }
 

@@ -14,7 +14,7 @@ use pgha_lab::release::Debian;
 use crate::{packages, shell};
 
 /// For the tests that run real servers, and scripts for hosts, on this machine.
-const SERVERS: [&str; 13] = [
+const SERVERS: [&str; 15] = [
     "curl",
     "default-jre-headless",
     "git",
@@ -26,6 +26,8 @@ const SERVERS: [&str; 13] = [
     "pgbouncer",
     "postgresql-15",
     "postgresql-15-cron",
+    "postgresql-plperl-15",
+    "postgresql-plpython3-15",
     "prometheus",
     "zookeeper",
 ];

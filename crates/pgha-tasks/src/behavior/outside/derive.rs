@@ -39,6 +39,8 @@ pub(crate) fn derive(Derive { side, data_dir, references }: &Derive) -> Result<V
             let needed = probes(&installation, target)?.into_iter().filter(is_outside);
             questions.extend(needed.map(|probe| Question { kind: *kind, subject: subject.clone(), probe }));
         }
+        // The first failure of an object is reported, so that must be the same in each run.
+        questions.sort_by(|one, other| one.probe.cmp(&other.probe));
         Ok(questions)
     })
 }

@@ -203,6 +203,31 @@ fn locales_must_exist_and_sort_alike() {
 }
 
 #[test]
+#[ignore = "needs PL/Python and PL/Perl"]
+fn imported_modules_must_be_found_in_the_servers_environment() {
+    let (mut old, mut new) = (Host::new(), Host::new());
+    for host in [&mut old, &mut new] {
+        let path = host.directory.path().join("etc").display().to_string();
+        host.side.environment.extend(["PYTHONPATH", "PERL5LIB"].map(|name| (name.to_owned(), path.clone())));
+    }
+    old.sh("cd etc; mkdir Own; echo '1;' >Own/Tool.pm; echo 'x = 1' | tee first.py >second.py", "");
+    old.serve(
+        "",
+        "CREATE EXTENSION plpython3u; CREATE EXTENSION plperlu;
+        CREATE FUNCTION p() RETURNS void LANGUAGE plpython3u AS 'import json, first as f\nfrom second import x\nimport absent';
+        CREATE FUNCTION q() RETURNS void LANGUAGE plperlu AS 'use strict; use Own::Tool;'",
+    );
+    let comparison = old.comparison();
+    let expected = [
+        ("module:plperlu.Own::Tool", "Own/Tool.pm"),
+        ("module:plpython3u.first", "No module named 'first'"),
+        ("module:plpython3u.second", "No module named 'second'"),
+    ];
+    assert_found(&new.differences(&comparison), &expected);
+    assert_found(&old.differences(&comparison), &[]);
+}
+
+#[test]
 fn time_zones_are_found_in_parameters_and_expressions() {
     let old = Host::new();
     old.serve(
