@@ -5,9 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::question::{Answer, Answers, Facts, Kind, Place, Probe, Question};
 use crate::difference::Difference;
 
-/// PostgreSQL's own files, which each major version revises.
-const REVISED: [&str; 4] =
-    ["tsearch_data/unaccent.rules", "timezonesets/Default", "timezonesets/Australia", "timezonesets/India"];
+/// What major versions revise in PostgreSQL's own files. The other letters of `unaccent.rules` show an operator's edits.
+const REVISED: [&str; 5] = [
+    "content in tsearch_data/unaccent.rules",
+    "rule for ℌ",
+    "content in timezonesets/Default",
+    "content in timezonesets/Australia",
+    "content in timezonesets/India",
+];
 
 /// The fact that only collations have: the version of their library.
 pub const VERSION: &str = "version";
@@ -61,7 +66,7 @@ impl Comparison {
         new: &Answers,
     ) -> Option<Difference> {
         let (what, is_certain) = match (self.old.get(probe)?, new.get(probe)?) {
-            (Ok(old), Ok(new)) => (self.change(probe, old, new)?, *kind == Kind::Library),
+            (Ok(old), Ok(new)) => (self.change(old, new)?, *kind == Kind::Library),
             // A library may have another reason to refuse a scratch server.
             (old, Err(new)) if old.is_ok() || new.is_missing => {
                 (format!("fails: {}", new.message), new.is_missing || *kind == Kind::Locale)
@@ -77,12 +82,12 @@ impl Comparison {
     }
 
     /// The first fact that the new side lacks or contradicts.
-    fn change(&self, probe: &Probe, old: &Facts, new: &Facts) -> Option<String> {
-        let is_revised = matches!(probe, Probe::File(Place::Share(file)) if REVISED.contains(&file.as_str()));
-        let is_handled = self.is_upgrade && is_revised
-            || self.allows_other_collation_versions && old.get(VERSION) != new.get(VERSION);
-        let changed = old.iter().find(|(name, value)| *name != VERSION && new.get(*name) != Some(*value));
-        let (name, _) = changed.filter(|_| !is_handled)?;
+    fn change(&self, old: &Facts, new: &Facts) -> Option<String> {
+        if self.allows_other_collation_versions && old.get(VERSION) != new.get(VERSION) {
+            return None;
+        }
+        let is_exempt = |name: &str| name == VERSION || self.is_upgrade && REVISED.contains(&name);
+        let (name, _) = old.iter().find(|(name, value)| !is_exempt(name) && new.get(*name) != Some(*value))?;
         Some(if new.contains_key(name) { format!("has another {name}") } else { format!("lacks the {name}") })
     }
 }
@@ -163,11 +168,10 @@ mod tests {
         let changed = "on b, the collation x has another sort order";
         assert_eq!([collation("2.41", (false, false)), collation("2.36", (false, true))], [changed; 2]);
         assert_eq!(collation("2.41", (false, true)), "");
-        let differs = |file: &str, is_upgrade| {
-            let (old, new) = (Ok(facts(&[("content", "1")])), Ok(facts(&[("content", "2")])));
-            !verdict(Kind::Dictionary, &Probe::File(Place::Share(file.to_owned())), old, new, (is_upgrade, false))
-                .is_empty()
+        let differs = |fact: &str, is_upgrade| {
+            let (old, new) = (Ok(facts(&[(fact, "1")])), Ok(facts(&[(fact, "2")])));
+            !verdict(Kind::Dictionary, &Probe::Script(String::new()), old, new, (is_upgrade, false)).is_empty()
         };
-        assert!(differs(REVISED[0], false) && !differs(REVISED[0], true) && differs("tsearch_data/own.syn", true));
+        assert!(differs(REVISED[0], false) && !differs(REVISED[0], true) && differs("rule for ä", true));
     }
 }

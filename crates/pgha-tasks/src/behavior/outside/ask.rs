@@ -62,11 +62,21 @@ fn file(installation: &Installation, place: &Place) -> Answer {
     match place {
         Place::Share(name) => {
             let content = fs::read(&path).map_err(|error| refusal(&path, &error))?;
-            Ok(Facts::from([(format!("content in {name}"), digest(&content))]))
+            let mut facts = if name.ends_with("/unaccent.rules") { letters(&content) } else { Facts::new() };
+            facts.insert(format!("content in {name}"), digest(&content));
+            Ok(facts)
         }
         Place::Services => readable(installation.service_files().first().unwrap_or(&path)),
         Place::Home(_) | Place::Absolute(_) => readable(&path),
     }
+}
+
+/// Each major version has other rules, but those for letters stay.
+fn letters(content: &[u8]) -> Facts {
+    let text = String::from_utf8_lossy(content);
+    let rules = text.lines().filter(|line| line.starts_with(|it: char| it.is_lowercase() || it.is_uppercase()));
+    let rules = rules.map(|line| line.split_once(char::is_whitespace).unwrap_or((line, "")));
+    rules.map(|(letter, result)| (format!("rule for {letter}"), result.trim().to_owned())).collect()
 }
 
 /// Without comments and spacing, which minor releases change. A `#` at the start of a word begins a comment.

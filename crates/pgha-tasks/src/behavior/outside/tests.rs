@@ -170,8 +170,10 @@ fn libraries_must_load_and_have_their_functions() {
         "cd $lib; rm auto_explain.so passwordcheck.so test_decoding.so $share/extension/hstore.control; ln -sf cube.so citext.so",
         "",
     );
+    new.sh(r"sed -i 's/^ä.*/ä\tae/' $share/tsearch_data/unaccent.rules", "");
     comparison.is_upgrade = true;
     let expected = [
+        ("dictionary:postgres.public.unaccent", "has another rule for ä"),
         ("extension:hstore!", "no control file"),
         ("library:auto_explain!", "No such file"),
         ("library:citext!", "lacks the function citext_"),
