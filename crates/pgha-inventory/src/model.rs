@@ -231,6 +231,10 @@ pub struct Logins {
     pub md5_passwords: bool,
     /// The databases on which `PUBLIC` has `CONNECT`.
     pub public_databases: BTreeSet<String>,
+    /// Whether [`Cluster::hba`] alone decides on logins. [`Cluster::clients`] then matters only to firewalls.
+    pub hba_only: bool,
+    /// With that, the network whose rules apply to the clients of a balancer; by default the balancer's address.
+    pub proxied_clients: Option<IpNet>,
 }
 
 impl Logins {

@@ -319,6 +319,10 @@ pub struct PostgresSection {
     /// Lines of `pg_hba.conf` between those for pgha's own roles and those for `clients`.
     #[serde(default)]
     pub hba: Vec<Spanned<String>>,
+    /// Whether `hba` alone decides who may log in, without `clients` and `superuser`.
+    pub hba_only: Option<Spanned<bool>>,
+    /// With `hba_only`, the network whose rules apply to the clients of the balancers.
+    pub proxied_clients: Option<Spanned<String>>,
     /// Lines of `pg_ident.conf`.
     #[serde(default)]
     pub ident: Vec<Spanned<String>>,

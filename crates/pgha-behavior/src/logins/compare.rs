@@ -109,8 +109,10 @@ impl<'a> Comparison<'a> {
         let interfaces = self.old.interfaces.iter().chain(&self.new.interfaces);
         networks.extend(interfaces.flat_map(|it| [*it, IpNet::from(it.addr())]));
         networks.extend(self.balancers.iter().flat_map(|it| &it.accepted).map(|(network, _)| *network));
-        networks.extend(self.balancers.iter().map(|it| it.address).chain(self.ignored.iter().copied()).map(IpNet::from));
-        let mut clients = vec![Client { transport: Transport::Socket, address: Ipv4Addr::LOCALHOST.into(), name: None }];
+        networks
+            .extend(self.balancers.iter().map(|it| it.address).chain(self.ignored.iter().copied()).map(IpNet::from));
+        let mut clients =
+            vec![Client { transport: Transport::Socket, address: Ipv4Addr::LOCALHOST.into(), name: None }];
         for address in classes::addresses(networks).into_iter().filter(|it| self.has_clients(*it)) {
             for name in names.iter().copied().filter(|name| name.is_none() || !address.is_loopback()) {
                 clients.extend(transports.iter().map(|transport| Client { transport: *transport, address, name }));
@@ -123,7 +125,9 @@ impl<'a> Comparison<'a> {
         let is_possible = match address {
             IpAddr::V4(_) => true,
             // Where nothing listens on it, a client of `localhost` goes on to 127.0.0.1.
-            IpAddr::V6(_) if address.is_loopback() => self.old.listen.serves(address) && self.new.listen.serves(address),
+            IpAddr::V6(_) if address.is_loopback() => {
+                self.old.listen.serves(address) && self.new.listen.serves(address)
+            }
             IpAddr::V6(_) => self.old.has_ipv6(),
         };
         is_possible && !self.ignored.contains(&address)
@@ -134,7 +138,8 @@ impl<'a> Comparison<'a> {
         let (direct, role) = (answer(self.new, 1, class, client), class.login.role);
         let mut answers = Vec::new();
         for (balancer, list) in self.balancers.iter().zip(2..).filter(|_| client.transport != Transport::Socket) {
-            let behind = |transport| answer(self.new, 1, class, Client { transport, address: balancer.address, name: None });
+            let behind =
+                |transport| answer(self.new, 1, class, Client { transport, address: balancer.address, name: None });
             let is_accepted = balancer.accepts(client.address);
             answers.push((Port::Haproxy, if is_accepted { behind(client.transport) } else { Answer::refusal() }));
             // PgBouncer is for the sessions of ordinary roles with a password.
@@ -189,7 +194,8 @@ impl<'a> Comparison<'a> {
         let addresses = old.interfaces.iter().filter(|it| new.interfaces.contains(it)).map(IpNet::addr);
         let addresses = addresses.filter(|it| !it.is_loopback() && old.listen.serves(*it) && !old.listen.includes(*it));
         let difference = |address: IpAddr| {
-            let what = format!("access becomes wider: PostgreSQL also listens on {address}, and a rule admits that network");
+            let what =
+                format!("access becomes wider: PostgreSQL also listens on {address}, and a rule admits that network");
             let remedy = "narrow the rules in postgres.hba, or close the port on that interface with a firewall";
             Difference::new("login", &format!("listen:{address}"), what, remedy)
         };
@@ -204,7 +210,8 @@ fn answer<'s>(server: &'s Server, list: usize, class: &Class<'_>, client: Client
 }
 
 fn example(login: Login<'_>, client: Client<'_>, old: Method<'_>, new: Method<'_>) -> String {
-    let target = login.database.map_or_else(|| "replication".to_owned(), |it| format!("database {}", it.escape_debug()));
+    let target =
+        login.database.map_or_else(|| "replication".to_owned(), |it| format!("database {}", it.escape_debug()));
     let host = client.name.map_or_else(|| client.address.to_string(), |name| name.escape_debug().to_string());
     let origin = match client.transport {
         Transport::Socket => "on the Unix socket".to_owned(),

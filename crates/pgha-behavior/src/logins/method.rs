@@ -55,7 +55,9 @@ impl Check {
     /// What it amounts to for a role with this password.
     pub(super) fn with(self, password: Password) -> Self {
         match (self, password) {
-            (Self::Scram | Self::Md5 | Self::Password, Password::Missing) | (Self::Scram, Password::Md5) => Self::Reject,
+            (Self::Scram | Self::Md5 | Self::Password, Password::Missing) | (Self::Scram, Password::Md5) => {
+                Self::Reject
+            }
             (Self::Md5, Password::Scram) => Self::Scram,
             _ => self,
         }

@@ -9,6 +9,8 @@ mod ports;
 mod reported;
 mod rule;
 mod server;
+#[cfg(test)]
+mod tests;
 
 pub use catalog::{Catalog, Login, Role};
 pub use compare::Comparison;

@@ -62,7 +62,7 @@ impl Listen {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Server {
     pub(super) rules: Vec<Rule>,
-    pub(super) ssl: bool,
+    ssl: bool,
     pub(super) listen: Listen,
     pub(super) interfaces: Vec<IpNet>,
 }
@@ -81,6 +81,11 @@ impl Server {
     /// Its rules, in their order.
     pub fn rules(&self) -> &[Rule] {
         &self.rules
+    }
+
+    /// Whether it offers TLS.
+    pub fn has_tls(&self) -> bool {
+        self.ssl
     }
 
     /// What it demands for one login.

@@ -1,5 +1,6 @@
 //! One host: its facts, manifest and run log, and the execution of operations on it.
 
+pub(crate) mod access;
 pub(crate) mod agent;
 pub(crate) mod agents;
 pub(crate) mod applied;

@@ -2,6 +2,7 @@
 //!
 //! To add a role, create a module that implements [`Descriptor`] and list it in `registry.rs`.
 
+pub(crate) mod access;
 mod addresses;
 pub(crate) mod adoption;
 pub(crate) mod apt;

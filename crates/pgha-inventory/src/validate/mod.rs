@@ -78,7 +78,7 @@ pub(super) fn validate(inventory: &Inventory, text: &str, ssh_config: Lookup<'_>
     add_locales(&mut locales, &databases);
     let standby_cluster = standby_cluster::standby_cluster(inventory, &databases, &mut problems);
     let adopt = adoption::adoption(inventory, &hosts, ssh_config, &mut problems);
-    let logins = logins::logins(inventory, &databases, &mut problems);
+    let logins = logins::logins(inventory, &databases, &hosts, &mut problems);
     let slots = slots::slots(&inventory.postgres, &hosts, &mut problems);
     let rest = rest::rest(&inventory.rest, &mut problems);
     let firewall = cluster::firewall(&inventory.cluster, &hosts, &mut problems);

@@ -48,7 +48,13 @@ impl ConfigFiles {
     }
 
     pub(super) fn hba(&self) -> String {
-        self.reloadable.current().settings.hba.iter().fold(self.own_hba(), |text, line| text + line + "\n")
+        let (current, local) = (self.reloadable.current(), format!("local all {}", self.config.postgres.superuser));
+        let (lines, mut own) = (&current.settings.hba, self.own_hba());
+        // That line admits the agent as well, and would have no effect after the agent's own.
+        if lines.first() == Some(&format!("{local} trust")) {
+            own = own.replacen(&format!("{local} peer\n"), "", 1);
+        }
+        lines.iter().fold(own, |text, line| text + line + "\n")
     }
 
     /// The lines for the local superuser and the other members.

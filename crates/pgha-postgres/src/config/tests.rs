@@ -188,6 +188,9 @@ fn a_bad_line_lets_nobody_in_and_keeps_nobody_out_who_was_in() {
     let text = std::fs::read_to_string(&path).unwrap();
     assert!(!bad.write_hba().unwrap() && text.ends_with("host all all all md5\n"), "{text}");
     assert_eq!(std::fs::read_to_string(&path).unwrap(), text, "the last good file was changed");
+
+    let (trust, peer) = ("local all postgres trust", "local all postgres peer");
+    assert!(!with(&[trust]).hba().contains(peer) && with(&["host all all all md5", trust]).hba().contains(peer));
 }
 
 #[test]

@@ -1,5 +1,4 @@
 //! Answers the questions that are asked of both sides of a move, and carries over what can be.
 
-pub(crate) mod logins;
 pub(crate) mod outside;
 pub(crate) mod settings;

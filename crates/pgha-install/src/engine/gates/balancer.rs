@@ -13,6 +13,7 @@ use crate::host::shell::Shell;
 use crate::host::sql::Login;
 use crate::output::event::Failure;
 use crate::roles::haproxy::names::CA_FILE;
+use crate::roles::postgres::hba;
 
 /// HAProxy's health checks may be a second behind the members.
 const ROUTING: Schedule = Schedule::attempts(10, Duration::from_millis(500));
@@ -76,7 +77,11 @@ pub(crate) async fn check_login(
 }
 
 /// Checks without a login that a server accepts connections on a balancer's read port.
-pub(crate) async fn check_read_port(remote: &Remote<'_>, balancer: &Host, cluster: &Cluster) -> Result<(), Failure> {
+/// Returns false if the access rules keep this member from it.
+pub(crate) async fn check_read_port(remote: &Remote<'_>, balancer: &Host, cluster: &Cluster) -> Result<bool, Failure> {
+    if !hba::accepts(cluster, balancer, remote.host) {
+        return Ok(false);
+    }
     let port = cluster.haproxy.read_port;
     let step = format!("connect through {} port {port}", balancer.name);
     let command = format!(
@@ -88,7 +93,7 @@ pub(crate) async fn check_read_port(remote: &Remote<'_>, balancer: &Host, cluste
         let output = remote.run(&step, &command, &[], Duration::from_secs(30)).await?;
         Ok(if output.ok() { Verdict::Passed(()) } else { Verdict::Pending(output.stdout.trim().to_owned()) })
     };
-    poll(ROUTING, check).await?.map_err(|unmet| remote.failure(&step, unmet.why))
+    poll(ROUTING, check).await?.map(|()| true).map_err(|unmet| remote.failure(&step, unmet.why))
 }
 
 /// Opens the statistics page of the balancer on this host.

@@ -32,9 +32,8 @@ pub(super) async fn verify_balancer(
             ports.read_port,
             if has_standbys { "the standbys" } else { "the primary" }
         ));
-    } else if cluster.keeps_superuser_password() {
+    } else if cluster.keeps_superuser_password() && check_read_port(primary, balancer.host, cluster).await? {
         // An adopted cluster has no role for a test login.
-        check_read_port(primary, balancer.host, cluster).await?;
         run.verified(format!("{} routes reads (port {})", balancer.name(), ports.read_port));
     }
     Ok(())

@@ -57,7 +57,8 @@ async fn verify_site_routing(run: &Run<'_>, balancer: &Remote<'_>, leader: &Remo
         Box::pin(verify_balancer(run, balancer, leader, true)).await?;
         return Box::pin(verify_pooler(run, balancer, leader)).await;
     }
-    check_read_port(leader, balancer.host, cluster).await?;
-    run.verified(format!("{} routes reads (port {})", balancer.name(), cluster.haproxy.read_port));
+    if check_read_port(leader, balancer.host, cluster).await? {
+        run.verified(format!("{} routes reads (port {})", balancer.name(), cluster.haproxy.read_port));
+    }
     Ok(())
 }

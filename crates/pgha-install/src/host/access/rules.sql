@@ -16,7 +16,7 @@ SELECT jsonb_strip_nulls(jsonb_build_object(
     'text', (SELECT convert_from(decode(string_agg(
             coalesce(substring(translate(token[1], '"', '') FROM '^(?:ldapbindpasswd|radiussecrets)='), token[1]),
             ' ' ORDER BY n), 'escape'), 'UTF8')
-        FROM regexp_matches(line, '(?:"[^"]*"?|[^\s",#])+,?|#.*', 'g') WITH ORDINALITY AS t (token, n)
+        FROM regexp_matches(line, '(?:"[^"]*(?:"|$)|[^\s",#])+,?|#.*', 'g') WITH ORDINALITY AS t (token, n)
         WHERE token[1] !~ '^#' AND type IS NOT NULL)))
 FROM rules JOIN files USING (file),
     -- A backslash at its end continues a line.

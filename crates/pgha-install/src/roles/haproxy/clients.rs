@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use pgha_inventory::Role;
+use pgha_inventory::model::Host;
 use pgha_inventory::network::{Family, Network};
 
 use super::names::CLIENTS_MAP;
@@ -16,7 +17,7 @@ type Map = BTreeMap<Network, bool>;
 
 /// `installed`: the host runs pgha's HAProxy already.
 pub(super) fn file(context: &HostContext<'_>, installed: bool) -> File {
-    let map = wanted(context);
+    let map = wanted(Addresses { cluster: context.cluster, all: context.all }, context.host);
     let line =
         |(network, allowed): (&Network, &bool)| format!("{network} {}\n", if *allowed { "allow" } else { "deny" });
     let lines: String = map.iter().map(line).collect();
@@ -29,22 +30,24 @@ pub(super) fn file(context: &HostContext<'_>, installed: bool) -> File {
     file.disturbs(newly_rejected(&before, &map).filter(|_| installed).map(|text| format!("{text}{connected}")))
 }
 
-fn wanted(context: &HostContext<'_>) -> Map {
-    let cluster = context.cluster;
-    let addresses = Addresses { cluster, all: context.all };
-    let mut clients = networks(addresses, context.host);
+pub(in crate::roles) fn wanted(addresses: Addresses<'_>, balancer: &Host) -> Map {
+    let cluster = addresses.cluster;
+    if cluster.logins.hba_only {
+        return hba::accepted(cluster, balancer);
+    }
+    let mut clients = networks(addresses, balancer);
     clients.extend(hba::admitted(cluster));
     let blocked = hba::blocked(cluster);
     clients.retain(|network| !blocked.iter().any(|blocked| blocked.contains(*network)));
     let superuser = addresses.networks(&cluster.superuser);
     // Otherwise these networks would gain nothing but the use of other roles.
-    if addresses.covers(&superuser, context.host) {
+    if addresses.covers(&superuser, balancer) {
         clients.extend(superuser);
     }
     let mut map: Map = clients.into_iter().map(|network| (network, true)).collect();
     map.extend(blocked.into_iter().map(|network| (network, false)));
     // The installer verifies the balancer from the primary.
-    let own = cluster.with(Role::Postgres).chain([context.host]).flat_map(|host| addresses.of(host));
+    let own = cluster.with(Role::Postgres).chain([balancer]).flat_map(|host| addresses.of(host));
     for network in own.chain(cluster.families.loopback()) {
         if !allows(&map, network) {
             map.insert(network, true);

@@ -1,6 +1,6 @@
 //! The role `haproxy`: a load balancer that routes writes to the primary and reads to the standbys.
 
-mod clients;
+pub(super) mod clients;
 mod config;
 mod defaults;
 mod descriptor;

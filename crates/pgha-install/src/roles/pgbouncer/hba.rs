@@ -49,7 +49,7 @@ pub(super) fn text(addresses: Addresses<'_>, host: &Host, login_roles: &str) -> 
     let translated = |lines: &[String]| -> Vec<String> {
         let lines = parsed(lines).filter_map(|rule| match translate(addresses, &rule) {
             Translation::Lines(lines) => Some(lines),
-            Translation::Unsupported(_) => None,
+            Translation::Unsupported(_) => is_barred(cluster, &rule).then(|| barrier(addresses, &rule)),
         });
         lines.flatten().collect()
     };
@@ -69,7 +69,9 @@ pub(super) fn text(addresses: Addresses<'_>, host: &Host, login_roles: &str) -> 
     }
     lines.push("# postgres.hba and postgres.clients. Whether TLS is required is set in the .ini files.".to_owned());
     lines.extend(translated(&rules.operator));
-    lines.extend(clients.iter().map(|network| format!("host all all {network} {}", cluster.logins.method())));
+    if !cluster.logins.hba_only {
+        lines.extend(clients.iter().map(|network| format!("host all all {network} {}", cluster.logins.method())));
+    }
     lines.extend(translated(&rules.last));
     lines.join("\n") + "\n"
 }
@@ -110,6 +112,9 @@ pub(super) fn limits(addresses: Addresses<'_>) -> Limits {
                 ));
             }
             Translation::Lines(_) => {}
+            Translation::Unsupported(part) if is_barred(addresses.cluster, &rule) => limits.stricter.push(format!(
+                "`{line}` rejects every client that it might match on the pooled ports: PgBouncer cannot evaluate `{part}`"
+            )),
             Translation::Unsupported(part) if admits => limits
                 .stricter
                 .push(format!("`{line}` admits no client on the pooled ports: PgBouncer cannot evaluate `{part}`")),
@@ -155,7 +160,7 @@ fn translate(addresses: Addresses<'_>, rule: &Rule) -> Translation {
     if rule.is_local() || rule.kind == "hostgssenc" || is_unserved || databases.is_empty() {
         return Translation::Lines(Vec::new());
     }
-    let kind = if rule.kind == "hostnogssenc" { "host" } else { &rule.kind };
+    let kind = kind(rule);
     let networks = addresses.matched_by(&rule.address);
     if rule.network().is_none() && !["samenet", "samehost"].contains(&rule.address.as_str()) {
         return Translation::Unsupported(rule.address.clone());
@@ -171,6 +176,28 @@ fn translate(addresses: Addresses<'_>, rule: &Rule) -> Translation {
         }
         (Err(part), _) | (_, Err(part)) => Translation::Unsupported(part),
     }
+}
+
+fn kind(rule: &Rule) -> &str {
+    if rule.kind == "hostnogssenc" { "host" } else { &rule.kind }
+}
+
+/// Whether a rule that PgBouncer cannot evaluate becomes a [`barrier`], because a later one could admit its clients more easily.
+fn is_barred(cluster: &Cluster, rule: &Rule) -> bool {
+    let is_strict = method(rule) == REJECT || (rule.method == SCRAM && cluster.logins.md5_passwords);
+    cluster.logins.hba_only && is_strict
+}
+
+/// Rejects every client that the rule might match.
+fn barrier(addresses: Addresses<'_>, rule: &Rule) -> Vec<String> {
+    let databases = names(rule.databases.iter().filter(|token| !token.is_keyword("replication")), &["all", "sameuser"]);
+    let [databases, users] =
+        [databases, names(&rule.users, &["all"])].map(|it| it.unwrap_or_else(|_| "all".to_owned()));
+    let networks: BTreeSet<Network> = match rule.address.as_str() {
+        "localhost" => addresses.cluster.families.loopback().collect(),
+        address => addresses.matched_by(if rule.network().is_some() { address } else { "all" }),
+    };
+    networks.iter().map(|network| format!("{} {databases} {users} {network} {REJECT}", kind(rule))).collect()
 }
 
 /// A list of databases or users, or its first entry that is a group, a file or a regular expression.

@@ -161,7 +161,7 @@ fn values<'a>(context: &'a HostContext<'_>) -> Values<'a> {
         replication_networks: replication_networks(cluster),
         keep_superuser_password: cluster.keeps_superuser_password(),
         keep_data: in_place::is_source(context),
-        hba: hba::lines(context),
+        hba: hba::lines(cluster, &context.blueprint.secrets),
         ident: &cluster.authentication.ident,
         ssl_ca_file: client_ca::ssl_ca_file(context),
         ssl_crl_file: client_ca::ssl_crl_file(context),

@@ -3,7 +3,7 @@
 use std::{fs, time::Duration};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use pgha_lab::rest;
+use pgha_lab::{rest, sql::Server};
 use serde_json::Value;
 
 use super::case::{BALANCER_PORT, POSTGRES_PORT, Scene};
@@ -163,9 +163,15 @@ pub(super) fn check_contents(scene: &Scene<'_>) -> Result<()> {
     for (role, host, port) in direct.into_iter().chain(balanced) {
         let mut server = scene.login(role, host, port)?;
         await_result(&server, "SELECT pg_is_in_recovery()", "f")?;
+        if role == "reports" {
+            let rejected = Server { database: "postgres".to_owned(), ..server.clone() };
+            ensure!(query(&rejected, "SELECT").is_err(), "{rejected:?} gets past the source's rule");
+        }
         server.password.push('x');
         ensure!(query(&server, "SELECT").is_err(), "{server:?} accepts a wrong password");
     }
+    // As the jobs of pg_cron do.
+    scene.sql(leader, "\\connect postgres postgres 127.0.0.1").context("postgres is not trusted on loopback")?;
     Ok(())
 }
 

@@ -31,6 +31,7 @@ const DEBIAN: &str = r#"set -e; pg_createcluster @VERSION@ main; cd /etc/postgre
     pg_conftool set password_encryption md5
     pg_conftool set shared_preload_libraries pgaudit
     echo "temp_buffers = '9MB'" > conf.d/tuning.conf
+    sed -i -e '1i host postgres postgres 127.0.0.1/32 trust' -e '1i host postgres reports all reject' pg_hba.conf
     echo 'host all all 10.77.0.0/24 md5' >> pg_hba.conf
     echo 'host replication replicator 10.77.0.0/24 md5' >> pg_hba.conf
     systemctl daemon-reload"#;

@@ -1,14 +1,15 @@
 //! Translates `pg_ident.conf`, and names the files and the secret that certificate and LDAP rules need.
 
+use pgha_behavior::logins::Reported;
 use pgha_core::postgres::hba::{check_ident, fields, option};
 use pgha_core::postgres::version::PgVersion;
 
 use super::draft::{Kind, Notes, Section};
 use crate::credentials::secrets::LDAP_BIND;
-use crate::operations::adopt::source::model::{HbaRule, Postgres};
+use crate::operations::adopt::source::model::Postgres;
 
 /// The methods whose options the inventory can express.
-const METHODS: [&str; 8] = ["cert", "ldap", "peer", "ident", "trust", "scram-sha-256", "md5", "password"];
+const METHODS: [&str; 9] = ["reject", "cert", "ldap", "peer", "ident", "trust", "scram-sha-256", "md5", "password"];
 
 /// The source's maps, and the files that its rules rely on.
 pub(super) struct Authentication<'a> {
@@ -32,8 +33,11 @@ impl<'a> Authentication<'a> {
     }
 
     /// The method of a rule with its options; `None` if the rule could not work as it did.
-    pub(super) fn method(&self, rule: &HbaRule) -> Option<String> {
-        let options = rule.options.as_ref().filter(|_| METHODS.contains(&rule.method.as_str()))?;
+    pub(super) fn method(&self, rule: &Reported) -> Option<String> {
+        let options = rule.options();
+        if !METHODS.contains(&rule.method.as_str()) || options.iter().any(|it| it.starts_with('@')) {
+            return None;
+        }
         let text = [std::slice::from_ref(&rule.method), &options[..]].concat().join(" ");
         let line = format!("host all all all {text}");
         let has_map = |map: String| self.ident.iter().flatten().any(|it| fields(it)[0].iter().any(|it| it.text == map));

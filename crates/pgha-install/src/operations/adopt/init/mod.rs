@@ -1,6 +1,8 @@
 //! `init --from`: reads a running source, and writes the inventory that adopts it.
 
 mod access;
+#[cfg(test)]
+mod access_tests;
 mod authentication;
 mod delay;
 mod differences;

@@ -6,7 +6,6 @@ use pgha_core::config::Clear;
 use pgha_core::postgres::hba::fields;
 use pgha_core::wire::PermanentSlot;
 use pgha_inventory::model::Cluster;
-use pgha_inventory::network::AllowedNetwork;
 use pgha_inventory::{Manager, Synchronous};
 use serde_json::json;
 
@@ -34,21 +33,21 @@ fn server(postgres: &str, patroni: Option<&str>) -> ServerFacts {
     server
 }
 
-fn debian() -> ServerFacts {
+pub(super) fn debian() -> ServerFacts {
     server(include_str!("recorded/server.json"), None)
 }
 
-fn set(server: &mut ServerFacts, name: &str, value: &str) {
+pub(super) fn set(server: &mut ServerFacts, name: &str, value: &str) {
     server.postgres.settings.insert(name.to_owned(), value.to_owned());
 }
 
 /// A host of the same release without PostgreSQL.
-fn new_host() -> Platform {
+pub(super) fn new_host() -> Platform {
     let HostDescription { release, machine, glibc, .. } = debian().platform.host;
     Platform::new(HostDescription { release, machine, glibc, ..HostDescription::default() }, "")
 }
 
-fn init(servers: Vec<ServerFacts>, new_host: Option<Platform>) -> (Cluster, Translation) {
+pub(super) fn init(servers: Vec<ServerFacts>, new_host: Option<Platform>) -> (Cluster, Translation) {
     let hosts: Vec<HostArgument> = new_host.iter().map(|_| "192.0.2.11".parse().unwrap()).collect();
     let request = Request {
         hosts: &hosts,
@@ -72,7 +71,7 @@ fn init(servers: Vec<ServerFacts>, new_host: Option<Platform>) -> (Cluster, Tran
     (pgha_inventory::parse("test", &translation.text).unwrap(), translation)
 }
 
-fn notes(translation: &Translation, kind: Kind) -> String {
+pub(super) fn notes(translation: &Translation, kind: Kind) -> String {
     translation.notes.0.get(&kind).into_iter().flatten().map(|it| format!("{}\n", it.what)).collect()
 }
 
@@ -94,7 +93,7 @@ fn a_debian_server_is_translated_for_new_hosts() {
     assert!(cluster.logins.md5_passwords && cluster.databases.is_empty());
     let slot = PermanentSlot::Logical { database: "dbname=a'b".to_owned(), plugin: "pgoutput".to_owned() };
     assert_eq!(cluster.slots.into_values().collect::<Vec<_>>(), [slot]);
-    for omitted in ["app.jwt_secret", "max_files_per_process", "slots: old", "pg_hba.conf:107", "pg_hba.conf:108"] {
+    for omitted in ["app.jwt_secret", "max_files_per_process", "slots: old", "pg_hba.conf:108"] {
         assert!(notes(&translation, Kind::Untranslated).contains(omitted), "{omitted}");
         assert!(translation.text.contains(omitted), "{omitted}");
     }
@@ -103,18 +102,13 @@ fn a_debian_server_is_translated_for_new_hosts() {
 #[test]
 fn rules_keep_their_names_and_untranslated_ones_admit_no_client() {
     let (cluster, _) = init(vec![debian()], None);
-    let [.., odd, plain, ldap] = &cluster.hba[..] else { panic!("{:?}", cluster.hba) };
+    let [.., odd, plain, quoted, ldap] = &cluster.hba[..] else { panic!("{:?}", cluster.hba) };
     assert_eq!(fields(odd)[1][0].text, "a b#\"c");
     assert!(odd.ends_with(" ann,bob,+ops 198.51.100.0/24 md5"), "{odd}");
     assert_eq!(plain, "host all all 192.0.2.0/24 md5");
     assert_eq!(ldap, "host all all 10.0.0.0/8 reject");
-    let texts = |list: &[AllowedNetwork]| list.iter().map(ToString::to_string).collect::<Vec<_>>();
-    assert_eq!(texts(&cluster.clients), ["192.0.2.0/24", "198.51.100.0/24"]);
-    assert_eq!(texts(&cluster.superuser), ["127.0.0.1/32", "192.0.2.0/24"]);
-
-    let mut source = debian();
-    source.postgres.hba.reverse();
-    assert!(init(vec![source], None).0.superuser.is_empty(), "the LDAP rule comes first");
+    assert_eq!(quoted, "host \"all\" all 203.0.113.0/24 trust");
+    assert!(cluster.logins.hba_only && cluster.logins.proxied_clients == "192.0.2.0/24".parse().ok());
 }
 
 #[test]
@@ -123,9 +117,10 @@ fn certificate_and_ldap_rules_keep_their_options_and_maps() {
     let translated = |ident: &str| {
         let mut source = debian();
         let mut ldap = source.postgres.hba.pop().unwrap();
-        ldap.options = Some(["ldapbasedn=\"o=a,c=b\"", "ldapbinddn=c"].map(str::to_owned).into());
+        ldap.text = r#"host all all 10.0.0.0/8 ldap "ldapbasedn=o=a,c=b" ldapbinddn=c ldapbindpasswd="#.to_owned();
         let mut cert = ldap.clone();
-        (cert.kind, cert.method, cert.options) = ("hostssl".into(), "cert".into(), Some(vec!["map=apps".into()]));
+        (cert.kind, cert.method) = ("hostssl".into(), "cert".into());
+        cert.text = "hostssl all all 10.0.0.0/8 cert map=apps".to_owned();
         source.postgres.hba.extend([ldap, cert]);
         source.postgres.ident = Some(base64::engine::general_purpose::STANDARD.encode(ident));
         source.postgres.parameters.insert("ssl_ca_file".to_owned(), Some("root.crt".to_owned()));
@@ -136,9 +131,7 @@ fn certificate_and_ldap_rules_keep_their_options_and_maps() {
     assert_eq!(ldap, r#"host all all 10.0.0.0/8 ldap ldapbasedn="o=a,c=b" ldapbinddn=c"#);
     assert_eq!(cert, "hostssl all all 10.0.0.0/8 cert map=apps");
     assert_eq!(cluster.authentication.ident, ["apps\t/^(.*)@a$ \\1"]);
-    assert!(
-        cluster.authentication.client_ca.is_some() && cluster.clients.iter().all(|it| it.to_string() != "10.0.0.0/8")
-    );
+    assert!(cluster.authentication.client_ca.is_some());
     let notes = notes(&translation, Kind::Untranslated);
     assert!(notes.contains("root.crt") && notes.contains("the LDAP bind password"), "{notes}");
 

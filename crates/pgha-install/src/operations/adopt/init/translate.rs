@@ -1,13 +1,11 @@
 //! Turns the facts of a source into the text of an inventory.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::path::Path;
 
 use pgha_core::postgres::version::PgVersion;
 use pgha_core::types::name::{ClusterName, NodeName};
 use pgha_inventory::ADOPTED_REPLICATION_USER;
-use pgha_inventory::network::Families;
 use toml::{Table, Value};
 
 use super::discover::Found;
@@ -45,18 +43,21 @@ pub(super) fn translate(request: &Request<'_>, found: Found) -> Result<Translati
         .filter_map(|it| Some((it.name.clone(), platforms.get(&it.argument.address)?.clone())))
         .collect();
 
-    let mut text = cluster(request, primary, &layout, version, &mut notes).render("[cluster]");
+    let mut cluster = cluster(request, primary, &layout, version, &mut notes);
+    let mut postgres = postgres(primary, version, in_place, &mut notes);
+    let ipv6 = access::translate(primary, request.clients, version, in_place, &mut postgres, &mut notes);
+    cluster.set_some("ipv6", ipv6.then_some(true));
+    let mut text = cluster.render("[cluster]");
     text.push_str(&format!("\n{}", text::ssh(request)));
     text.push_str(&ports(request, &layout, primary, &platforms));
     if in_place && primary.patroni.as_ref().is_some_and(|it| it.plain_http) {
         text.push_str("\n# For balancers that check Patroni over plain HTTP.\n[rest]\nclear = \"checks\"\n");
     }
-    let mut section = postgres(request, primary, version, in_place, &mut notes);
-    section.set_some(
+    postgres.set_some(
         "environment",
         environment.file.as_deref().and_then(Path::file_name).map(|it| it.display().to_string()),
     );
-    text.push_str(&section.render("[postgres]"));
+    text.push_str(&postgres.render("[postgres]"));
     let build = primary.platform.packages.get(&version.server_package());
     if !in_place && build.is_some_and(|build| build.contains("pgdg")) {
         text.push_str("\n# The source's packages are from apt.postgresql.org.\n[postgres.repository]\n");
@@ -194,13 +195,7 @@ fn ports(
     format!("{haproxy}\n# PgBouncer beside each HAProxy. Its clients wait during the cutover.\n{pooler}")
 }
 
-fn postgres(
-    request: &Request<'_>,
-    primary: &ServerFacts,
-    version: PgVersion,
-    in_place: bool,
-    notes: &mut Notes,
-) -> Section {
+fn postgres(primary: &ServerFacts, version: PgVersion, in_place: bool, notes: &mut Notes) -> Section {
     let (needs, mut section) = (Needs::of(primary, version), Section::default());
     section.set("replication_user", ADOPTED_REPLICATION_USER);
     section.set("keep_superuser_password", true);
@@ -237,9 +232,6 @@ fn postgres(
         }
         path => section.set_some("wal_dir", path),
     }
-    let has_ipv6 = primary.platform.addresses.iter().any(IpAddr::is_ipv6);
-    let families = if has_ipv6 { Families::Ipv6Clients } else { Families::Ipv4 };
-    access::translate(&primary.postgres, request.clients, families, version, &mut section, notes);
     section
 }
 

@@ -127,7 +127,7 @@ impl Check<'_> {
         for manager in OTHER_MANAGERS.into_iter().filter(|name| server.platform.processes.contains(*name)) {
             self.block(host, format!("{manager} could start or promote the server"), "stop and disable it");
         }
-        for rule in server.postgres.hba.iter().filter(|rule| rule.is_invalid) {
+        for rule in server.postgres.hba.iter().filter(|rule| rule.is_invalid()) {
             self.block(host, format!("{} is invalid, so the server would not start again", rule.place), "correct it");
         }
         if self.adoption.in_place {

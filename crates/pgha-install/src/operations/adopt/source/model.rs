@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use ipnet::IpNet;
+use pgha_behavior::logins::Reported;
 use pgha_commands::adopt::survey::{Patroni, Postmaster};
 use serde::Deserialize;
 
@@ -68,7 +70,12 @@ pub(crate) struct Postgres {
     pub(crate) parameters: BTreeMap<String, Option<String>>,
     /// Entries of the files that are invalid or wait for a restart.
     pub(crate) unapplied: Vec<String>,
-    pub(crate) hba: Vec<HbaRule>,
+    /// From a query of its own, like the next.
+    #[serde(default)]
+    pub(crate) hba: Vec<Reported>,
+    /// The host's addresses with their prefix lengths.
+    #[serde(default)]
+    pub(crate) interfaces: Vec<IpNet>,
     /// `pg_ident.conf` in Base64, if it exists.
     pub(crate) ident: Option<String>,
     pub(crate) bootstrap_superuser: String,
@@ -80,27 +87,6 @@ pub(crate) struct Postgres {
     pub(crate) slots: Vec<Slot>,
     pub(crate) senders: Vec<Sender>,
     pub(crate) subscriptions: Vec<String>,
-}
-
-/// A row of `pg_hba_file_rules`.
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default)]
-pub(crate) struct HbaRule {
-    /// `FILE:LINE`.
-    pub(crate) place: String,
-    pub(crate) kind: String,
-    pub(crate) databases: Vec<String>,
-    pub(crate) users: Vec<String>,
-    pub(crate) address: Option<String>,
-    pub(crate) netmask: Option<String>,
-    pub(crate) method: String,
-    pub(crate) has_options: bool,
-    /// Those for maps, certificates and LDAP as they are written, without the bind password; `None` if the line has a
-    /// backslash, an open quote or an included file.
-    pub(crate) options: Option<Vec<String>>,
-    pub(crate) is_invalid: bool,
-    /// It has a name such as `"all"`, which the view shows like the keyword.
-    pub(crate) quotes_keyword: bool,
 }
 
 /// A replication slot; a logical one has a database and a plugin.

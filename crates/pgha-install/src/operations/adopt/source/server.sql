@@ -30,19 +30,6 @@ SELECT jsonb_build_object(
             AND value !~* 'password\s*=|://.*@' THEN value END), '{}') FROM parameters),
     'unapplied', ARRAY(SELECT DISTINCT coalesce(name, concat(sourcefile, ':', sourceline))
         FROM pg_file_settings WHERE error IS NOT NULL),
-    -- So does a password among the options of a rule. They come from its text, because the view omits some.
-    'hba', ARRAY(SELECT jsonb_strip_nulls(jsonb_build_object(
-            'place', concat(file, ':', line_number), 'kind', type, 'databases', database, 'users', user_name,
-            'address', address, 'netmask', netmask, 'method', auth_method, 'has_options', options IS NOT NULL,
-            'is_invalid', error IS NOT NULL OR type IS NULL,
-            'options', CASE WHEN line !~ '\\|[\s,]@' AND line ~ '^([^"]*"[^"]*")*[^"]*$' THEN ARRAY(
-                SELECT token[1] FROM regexp_matches(line, '(?:"[^"]*"|[^\s",#])+|#.*', 'g') WITH ORDINALITY AS t (token, n)
-                WHERE translate(token[1], '"', '') ~ '^(map|clientcert|clientname|ldap(?!bindpasswd)[a-z]+)='
-                ORDER BY n) END,
-            'quotes_keyword', line ~ '^[^#]*"(all|sameuser|samerole|samegroup|replication|\+[^"]*)"'))
-        FROM pg_hba_file_rules AS r, coalesce(to_jsonb(r) ->> 'file_name', current_setting('hba_file')) AS file,
-            split_part(encode(pg_read_binary_file(file), 'escape'), E'\n', line_number) AS line
-        ORDER BY (to_jsonb(r) ->> 'rule_number')::int, line_number),
     'ident', current_setting('pgha.ident'),
     'bootstrap_superuser', (SELECT rolname FROM pg_authid WHERE oid = 10),
     'md5_roles', ARRAY(SELECT rolname FROM pg_authid WHERE rolpassword LIKE 'md5%' ORDER BY 1),

@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use super::blockers::{Issue, LOGICAL, blockers};
 use super::model::{Postgres, ServerFacts, Survey};
 use super::platform::Platform;
+use crate::host::access;
 use crate::host::remote::Remote;
 use crate::host::sql::Psql;
 use crate::output::event::Failure;
@@ -65,7 +66,8 @@ pub(crate) async fn inspect(
         );
         failure.with_hint(hint)
     })?;
-    let postgres: Postgres = parse(remote, &text)?;
+    let (hba, interfaces) = (access::rules(remote, &psql).await?, access::interfaces(remote).await?);
+    let postgres = Postgres { hba, interfaces, ..parse(remote, &text)? };
     let mut contents = BTreeMap::new();
     for database in postgres.databases.iter().filter(|_| !postgres.in_recovery) {
         let text = psql.clone().database(database).run(remote, STEP, include_str!("database.sql")).await?;

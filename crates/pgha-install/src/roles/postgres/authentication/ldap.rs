@@ -4,8 +4,9 @@
 //! only `@FILE`, which PostgreSQL replaces with the option from a file outside the data directory.
 
 use pgha_core::postgres::hba::{fields, option};
+use pgha_inventory::model::Cluster;
 
-use crate::credentials::secrets::LDAP_BIND;
+use crate::credentials::secrets::{LDAP_BIND, Secrets};
 use crate::resource::{File, MARK};
 use crate::roles::blueprint::Blueprint;
 
@@ -22,15 +23,15 @@ pub(super) fn needs_password(line: &str) -> bool {
 }
 
 /// The bind password, if the secrets file has it and a rule needs it.
-pub(super) fn password(blueprint: &Blueprint) -> Option<&str> {
-    let password = blueprint.secrets.get(LDAP_BIND);
-    (!password.is_empty() && blueprint.cluster.hba.iter().any(|line| needs_password(line))).then_some(password)
+pub(super) fn password<'a>(cluster: &Cluster, secrets: &'a Secrets) -> Option<&'a str> {
+    let password = secrets.get(LDAP_BIND);
+    (!password.is_empty() && cluster.hba.iter().any(|line| needs_password(line))).then_some(password)
 }
 
 /// The paths and files for a member.
 pub(in crate::roles) fn files(blueprint: &Blueprint) -> Vec<(&'static str, File)> {
     let mut files = Vec::new();
-    if let Some(password) = password(blueprint) {
+    if let Some(password) = password(&blueprint.cluster, &blueprint.secrets) {
         let text = format!("# {MARK}: changes made here are undone by its next run.\n{}\n", bind_option(password));
         files.push((BIND_FILE, File::public(BIND_FILE, text).without_diff().owned(0o640, "root", "postgres")));
     }
@@ -46,7 +47,8 @@ pub(in crate::roles) fn library_settings(blueprint: &Blueprint, home: &str) -> O
     let has_ca = blueprint.cluster.authentication.ldap_ca.is_some();
     let tls = if has_ca { format!("TLS_CACERT {LDAP_CA_FILE}\nTLS_REQCERT demand\n") } else { String::new() };
     let text = format!("# {MARK}. Put your own settings into .ldaprc.\nNETWORK_TIMEOUT {CONNECT_SECONDS}\n{tls}");
-    (has_ca || password(blueprint).is_some()).then(|| File::public(format!("{home}/ldaprc"), text))
+    (has_ca || password(&blueprint.cluster, &blueprint.secrets).is_some())
+        .then(|| File::public(format!("{home}/ldaprc"), text))
 }
 
 fn bind_option(password: &str) -> String {

@@ -131,7 +131,7 @@ fn check_ident(blueprint: &Blueprint, findings: &mut Findings) {
 
 fn check_password(blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
     let (cluster, file) = (&blueprint.cluster, blueprint.secrets.path().display());
-    let Some(password) = ldap::password(blueprint) else {
+    let Some(password) = ldap::password(cluster, &blueprint.secrets) else {
         // Earlier releases installed such a rule as it is, for an unauthenticated bind.
         let installed: BTreeSet<String> = installed_configs(cluster, all).flat_map(|it| it.postgres.hba).collect();
         if let Some(line) = cluster.hba.iter().find(|line| ldap::needs_password(line) && !installed.contains(*line)) {
@@ -160,11 +160,11 @@ fn remarks(blueprint: &Blueprint, rule: &Rule, tls: Tls) -> Vec<String> {
     let is_closed =
         || cluster.hba.iter().filter_map(|it| Rule::parse(it)).any(|it| it.kind == "hostnossl" && it.rejects());
     let needs_more = rule.asks_for_certificate() || rule.method == "ldap";
-    if tls == Tls::Allow && rule.kind == "hostssl" && needs_more && !is_closed() {
+    if tls == Tls::Allow && !cluster.logins.hba_only && rule.kind == "hostssl" && needs_more && !is_closed() {
         let remedy = "set postgres.tls = \"require\", or reject its roles with a hostnossl rule";
         remarks.push(format!("does not apply to clients without TLS, which need only the role's password: {remedy}"));
     }
-    for role in rules::rejected(blueprint, line, &rule.method) {
+    for role in rules::rejected(cluster, &blueprint.secrets, line, &rule.method) {
         if rule.names_user(&role) || cluster.password_roles().into_iter().any(|declared| declared == role) {
             remarks
                 .push(format!("rejects {role}, which is a role of pgha or the name in a certificate of the cluster"));

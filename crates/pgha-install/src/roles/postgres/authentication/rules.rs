@@ -11,13 +11,18 @@ use pgha_inventory::Role;
 use pgha_inventory::model::Cluster;
 
 use super::ldap::{self, BIND_FILE};
-use crate::roles::blueprint::Blueprint;
+use crate::credentials::secrets::Secrets;
 use crate::roles::postgres::names::AGENT_COMMON_NAME;
 
 /// The lines that stand for one rule with this method.
-pub(in crate::roles::postgres) fn complete(blueprint: &Blueprint, line: &str, method: &str) -> Vec<String> {
-    let has_password = ldap::password(blueprint).is_some();
-    let guard = guard(line, method, &rejected(blueprint, line, method));
+pub(in crate::roles::postgres) fn complete(
+    cluster: &Cluster,
+    secrets: &Secrets,
+    line: &str,
+    method: &str,
+) -> Vec<String> {
+    let has_password = ldap::password(cluster, secrets).is_some();
+    let guard = guard(line, method, &rejected(cluster, secrets, line, method));
     let own = if has_password && ldap::needs_password(line) {
         format!("{} @{BIND_FILE}", without_comment(line).trim_end())
     } else {
@@ -27,10 +32,10 @@ pub(in crate::roles::postgres) fn complete(blueprint: &Blueprint, line: &str, me
 }
 
 /// The roles that a rule must not admit.
-pub(super) fn rejected(blueprint: &Blueprint, line: &str, method: &str) -> BTreeSet<String> {
-    let (cluster, mut roles) = (&blueprint.cluster, BTreeSet::new());
+pub(super) fn rejected(cluster: &Cluster, secrets: &Secrets, line: &str, method: &str) -> BTreeSet<String> {
+    let mut roles = BTreeSet::new();
     if method == "ldap" || is_by_certificate(line, method) {
-        roles.extend([SUPERUSER, blueprint.secrets.replication_user(), REWIND_USER].map(str::to_owned));
+        roles.extend([SUPERUSER, secrets.replication_user(), REWIND_USER].map(str::to_owned));
     }
     if cluster.authentication.client_ca.is_some() && is_by_certificate(line, method) {
         roles.extend(cluster_common_names(cluster));

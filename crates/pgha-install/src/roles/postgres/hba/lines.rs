@@ -3,27 +3,36 @@
 use std::collections::BTreeSet;
 
 use pgha_core::config::Config;
-use pgha_inventory::model::{Cluster, Database, POOLER_ROLE};
-use pgha_inventory::network::Network;
+use pgha_inventory::model::{Cluster, Database, Host, POOLER_ROLE};
+use pgha_inventory::network::{Family, Network};
 use pgha_inventory::{Role, Tls};
 
+use super::proxied;
 use super::rule::Rule;
+use crate::credentials::secrets::Secrets;
 use crate::roles::addresses::Addresses;
 use crate::roles::blueprint::HostContext;
 use crate::roles::clients::locked_out;
 use crate::roles::postgres::authentication::rules::complete;
 use crate::roles::postgres::installed::installed_config;
 
+/// The first line that the agent writes.
+pub(crate) const LOCAL_SUPERUSER: &str = "local all postgres peer";
+/// As the first of the agent's `hba`, it replaces that line.
+pub(crate) const TRUSTED_SUPERUSER: &str = "local all postgres trust";
 /// Precedes the operator's rules, so that one for `all` users does not admit the superuser.
 const NO_SUPERUSER: &str = "host all postgres all reject";
 
 /// The lines in their order; the first match wins.
+#[derive(Default)]
 pub(crate) struct Lines {
     /// The operator's rules that reject only the superuser.
     pub(crate) superuser_rejections: Vec<String>,
     pub(crate) superuser: Vec<String>,
     /// The poolers' password lookups, which no rule of the operator may block.
     pub(super) pooler: Vec<String>,
+    /// With `hba_only`, those for the clients of the balancers.
+    pub(super) balancers: Vec<String>,
     pub(crate) operator: Vec<String>,
     /// Every role with a password, from `clients` and from the balancers.
     pub(super) clients: Vec<String>,
@@ -34,6 +43,10 @@ pub(crate) struct Lines {
 impl Lines {
     pub(crate) fn of(cluster: &Cluster) -> Self {
         let kind = if cluster.tls == Tls::Require { "hostssl" } else { "host" };
+        if cluster.logins.hba_only {
+            let (pooler, balancers) = (pooler(cluster, kind), proxied::sections(cluster));
+            return Self { pooler, balancers, operator: cluster.hba.clone(), ..Self::default() };
+        }
         let allow = |user: &str, network: &str| format!("{kind} all {user} {network} {}", cluster.logins.method());
         let superuser = cluster.superuser.iter().map(|network| allow("postgres", &network.to_string()));
         let balancers = cluster.at_both_sites(Role::Haproxy).filter_map(|host| host.cluster_address.network());
@@ -55,6 +68,7 @@ impl Lines {
             superuser_rejections,
             superuser: superuser.chain([NO_SUPERUSER.to_owned()]).collect(),
             pooler: pooler(cluster, kind),
+            balancers: Vec::new(),
             operator,
             clients: clients.map(|network| allow("all", &network)).collect(),
             last,
@@ -89,22 +103,24 @@ pub(crate) fn may_cover_balancer(cluster: &Cluster, rule: &Rule) -> bool {
 }
 
 /// `hba` of `agent.toml`.
-pub(crate) fn lines(context: &HostContext<'_>) -> Vec<String> {
-    let Lines { superuser_rejections, superuser, pooler, operator, clients, last } = Lines::of(context.cluster);
+pub(crate) fn lines(cluster: &Cluster, secrets: &Secrets) -> Vec<String> {
+    let Lines { superuser_rejections, superuser, pooler, balancers, operator, clients, last } = Lines::of(cluster);
     let completed = |line: String| match Rule::parse(&line) {
-        Some(rule) => complete(context.blueprint, &line, &rule.method),
+        Some(rule) => complete(cluster, secrets, &line, &rule.method),
         None => vec![line],
     };
-    let [operator, last] = [operator, last].map(|lines| lines.into_iter().flat_map(completed).collect::<Vec<_>>());
-    [following_sources(context), superuser_rejections, superuser, pooler, operator, clients, last].concat()
+    let [balancers, operator, last] =
+        [balancers, operator, last].map(|lines| lines.into_iter().flat_map(completed).collect::<Vec<_>>());
+    let is_trusted = cluster.logins.hba_only && proxied::admits(cluster, Family::Ipv4.everywhere(), TRUSTED_SUPERUSER);
+    let own = is_trusted.then(|| TRUSTED_SUPERUSER.to_owned()).into_iter().chain(following_sources(cluster, secrets));
+    [own.collect(), superuser_rejections, superuser, pooler, balancers, operator, clients, last].concat()
 }
 
 /// The source's hosts have a password, but no certificate of the cluster. They query the positions of the logical slots.
-fn following_sources(context: &HostContext<'_>) -> Vec<String> {
-    let kind = if context.cluster.tls == Tls::Off { "host" } else { "hostssl" };
-    let user = context.blueprint.secrets.replication_user();
+fn following_sources(cluster: &Cluster, secrets: &Secrets) -> Vec<String> {
+    let (kind, user) = (if cluster.tls == Tls::Off { "host" } else { "hostssl" }, secrets.replication_user());
     let allow = |address: Network| format!("{kind} replication,postgres {user} {address} scram-sha-256");
-    context.cluster.following_sources().into_iter().map(Network::from).map(allow).collect()
+    cluster.following_sources().into_iter().map(Network::from).map(allow).collect()
 }
 
 /// The operator's rules, in the order of the inventory.
@@ -115,7 +131,10 @@ fn rules(cluster: &Cluster) -> Vec<Rule> {
 /// The clients that the new lines reject, as clauses that each begin with a semicolon.
 pub(crate) fn changes(context: &HostContext<'_>) -> String {
     let Some(Config { postgres, .. }) = installed_config(context.facts) else { return String::new() };
-    let (before, after) = (postgres.hba, lines(context));
+    if context.cluster.logins.hba_only {
+        return String::new();
+    }
+    let (before, after) = (postgres.hba, lines(context.cluster, &context.blueprint.secrets));
     let mut text = String::new();
     let allowed_plaintext = |line: &String| line.starts_with("host all all ") && !context.cluster.hba.contains(line);
     if context.cluster.tls == Tls::Require && before.iter().any(allowed_plaintext) {
@@ -150,7 +169,8 @@ pub(crate) fn changes(context: &HostContext<'_>) -> String {
 pub(crate) fn lockout(context: &HostContext<'_>) -> Option<String> {
     let (cluster, before) = (context.cluster, installed_config(context.facts)?.postgres.hba);
     let addresses = Addresses { cluster, all: context.all };
-    let (after, subnets) = (lines(context), addresses.subnets(context.host).collect::<BTreeSet<_>>());
+    let (after, subnets) =
+        (lines(cluster, &context.blueprint.secrets), addresses.subnets(context.host).collect::<BTreeSet<_>>());
     let admits = |lines: &[String], address: Network| {
         lines.iter().filter_map(|line| Rule::parse(line)).any(|rule| rule.may_admit(address, &subnets))
     };
@@ -164,6 +184,16 @@ pub(crate) fn lockout(context: &HostContext<'_>) -> Option<String> {
 /// The first of the operator's rules that may keep the owner of `database` from logging in through a balancer with its password.
 pub(crate) fn refusing_rule(cluster: &Cluster, database: &Database) -> Option<String> {
     let tls = cluster.tls != Tls::Off;
+    if cluster.logins.hba_only {
+        let [name, owner] = [&database.name, &database.owner].map(|it| it.replace('"', "\"\""));
+        let login = format!("{} \"{name}\" \"{owner}\" all scram-sha-256", if tls { "hostssl" } else { "host" });
+        let admits =
+            |host: &Host| host.cluster_address.network().is_some_and(|it| proxied::admits(cluster, it, &login));
+        let serves = |balancer: &Host| {
+            admits(balancer) && cluster.members().all(|it| admits(it) && proxied::accepts(cluster, balancer, it))
+        };
+        return (!cluster.balancers().all(serves)).then(|| "postgres.hba".to_owned());
+    }
     let may_be_balancer = |network: Network| {
         let mut addresses = cluster.at_both_sites(Role::Haproxy).map(|host| host.cluster_address.network());
         addresses.any(|address| address.is_none_or(|address| network.contains(address)))

@@ -19,6 +19,11 @@ pub(crate) struct Rule {
     pub(crate) method: String,
 }
 
+/// A list as it is written in a line.
+pub(super) fn list(tokens: &[Token]) -> String {
+    tokens.iter().map(Token::to_string).collect::<Vec<_>>().join(",")
+}
+
 fn has_all(list: &[Token]) -> bool {
     list.iter().any(|token| token.is_keyword("all"))
 }

@@ -1,13 +1,12 @@
 //! The lines with which the source of an adoption admits the new hosts. They precede its own, and match no other address.
 
 use pgha_core::config::REWIND_USER;
-use pgha_core::postgres::hba::Token;
 use pgha_inventory::Role;
 use pgha_inventory::model::Cluster;
 use pgha_inventory::network::Network;
 
 use super::lines::Lines;
-use super::rule::Rule;
+use super::rule::{Rule, list};
 
 /// A balancer's clients get the cluster's rules, so that a `trust` rule of the source does not apply to them.
 pub(crate) fn for_source(cluster: &Cluster, replication_user: &str) -> Vec<String> {
@@ -15,7 +14,8 @@ pub(crate) fn for_source(cluster: &Cluster, replication_user: &str) -> Vec<Strin
     let networks = |role: Role| cluster.with(role).filter_map(|host| host.cluster_address.network());
     let member = |it: Network| format!("host replication,postgres {replication_user},{REWIND_USER} {it} scram-sha-256");
     let mut lines: Vec<String> = networks(Role::Postgres).map(member).collect();
-    let Lines { superuser_rejections, superuser, pooler, operator, clients, .. } = Lines::of(cluster);
+    let Lines { superuser_rejections, superuser, pooler, balancers, operator, clients, .. } = Lines::of(cluster);
+    let operator = if cluster.logins.hba_only { balancers } else { operator };
     let own = [superuser_rejections, superuser, pooler, operator, clients].concat();
     for balancer in networks(Role::Haproxy) {
         lines.extend(own.iter().filter_map(|line| narrow(&Rule::parse(line)?, balancer, has_tls)));
@@ -33,13 +33,8 @@ fn narrow(rule: &Rule, balancer: Network, has_tls: bool) -> Option<String> {
         kind => kind,
     };
     // Options can contain secrets, and refer to files that the source lacks.
-    let is_plain = ["scram-sha-256", "md5", "password"].contains(&rule.method.as_str()) && !rule.asks_for_certificate();
-    let method = if is_plain { rule.method.as_str() } else { "reject" };
+    let method = if rule.accepts_password() { rule.method.as_str() } else { "reject" };
     applies.then(|| format!("{kind} {} {} {balancer} {method}", list(&rule.databases), list(&rule.users)))
-}
-
-fn list(tokens: &[Token]) -> String {
-    tokens.iter().map(Token::to_string).collect::<Vec<_>>().join(",")
 }
 
 #[cfg(test)]

@@ -7,14 +7,12 @@ use pgha_inventory::Role;
 use pgha_inventory::model::Cluster;
 use pgha_inventory::network::Network;
 
-use super::lines::{Lines, blocked};
+use super::lines::{LOCAL_SUPERUSER, Lines, blocked};
+use super::proxied::accepted;
 use super::rule::Rule;
 use crate::host::facts::Facts;
 use crate::roles::addresses::Addresses;
 use crate::roles::blueprint::Blueprint;
-
-/// The first line that the agent writes.
-const LOCAL_SUPERUSER: &str = "local all postgres peer";
 
 /// One warning for each rule in `postgres.hba` or `postgres.superuser` that will not work as it appears to.
 pub fn access_warnings(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Vec<String> {
@@ -22,6 +20,9 @@ pub fn access_warnings(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> 
 }
 
 fn warnings(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Vec<String> {
+    if cluster.logins.hba_only {
+        return refused_networks(cluster).into_iter().collect();
+    }
     let addresses = Addresses { cluster, all };
     let mut warnings = Vec::new();
     let covered = balancers_in(addresses, &addresses.networks(&cluster.superuser));
@@ -52,6 +53,22 @@ fn warnings(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Vec<String> {
         format!("postgres.hba: `{}` has no effect on postgres.clients and HAProxy, because all of HAProxy's clients would {harm}", rule.line)
     }));
     warnings
+}
+
+/// The networks that a rule admits and HAProxy does not.
+fn refused_networks(cluster: &Cluster) -> Option<String> {
+    let maps: Vec<_> = cluster.with(Role::Haproxy).map(|host| accepted(cluster, host)).collect();
+    let rules = cluster.hba.iter().filter_map(|line| Rule::parse(line));
+    let networks = rules.filter(|it| !it.rejects() && !it.is_for_replication()).filter_map(|it| it.network());
+    let networks = networks.map(|it| if it == Network::All { cluster.families.internal().everywhere() } else { it });
+    let refused: BTreeSet<Network> = networks.filter(|it| maps.iter().any(|map| map.get(it) == Some(&false))).collect();
+    let refused: Vec<String> = refused.iter().map(ToString::to_string).collect();
+    (!refused.is_empty()).then(|| {
+        format!(
+            "postgres.hba: HAProxy refuses {}, where the rules admit less than for postgres.proxied_clients",
+            refused.join(", ")
+        )
+    })
 }
 
 fn balancers_in(addresses: Addresses<'_>, networks: &BTreeSet<Network>) -> String {

@@ -1,1 +1,0 @@
-//! Who may log in, from where, to what and how.
