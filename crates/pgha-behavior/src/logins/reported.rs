@@ -3,10 +3,10 @@
 use std::net::IpAddr;
 
 use pgha_core::postgres::hba::fields;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 /// A row of `pg_hba_file_rules`.
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Reported {
     /// `FILE:LINE`.

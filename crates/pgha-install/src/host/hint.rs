@@ -25,7 +25,7 @@ const KNOWN: &[(&str, &str)] = &[
         "password authentication failed",
         "the role exists with a different password: change it with ALTER ROLE, or put the current one in the secrets file",
     ),
-    ("no pg_hba.conf entry", "add the client's network to postgres.clients in the inventory"),
+    ("no pg_hba.conf entry", "add the client's network to postgres.clients or postgres.hba"),
     (
         "system ID mismatch",
         "the data directory belongs to another cluster: move it aside, or choose another cluster.name",

@@ -32,6 +32,9 @@ pub(super) async fn differences(it: &Move<'_>) -> Result<Vec<Difference>, Failur
     };
     let (remote, psql) = (it.old.remote, it.old.psql());
     let running = Box::pin(Access::read(remote, &psql)).await?;
+    if it.kind == Kind::Adoption && it.carries {
+        Box::pin(running.record(remote)).await?;
+    }
     let new = if it.kind == Kind::Return {
         Box::pin(source(it, cluster)).await?
     } else {
@@ -56,13 +59,15 @@ pub(super) async fn differences(it: &Move<'_>) -> Result<Vec<Difference>, Failur
     Ok(found)
 }
 
-/// The source's standbys. In place none runs, and the source's own `pg_hba.conf` returns as it was.
+/// The source's standbys, or else the record of its primary.
 async fn source(it: &Move<'_>, cluster: &Cluster) -> Result<NewSide, Failure> {
     let mut side = NewSide { ignored: planned::own_addresses(cluster), ..NewSide::default() };
     for new in &it.new {
-        if let Some(standby) = &new.standby {
-            side.servers.push(Access::read(new.remote, &Psql::of_server(standby)).await?.server(new.version));
-        }
+        let access = match &new.standby {
+            Some(standby) => Some(Access::read(new.remote, &Psql::of_server(standby)).await?),
+            None => Access::recall(new.remote).await?,
+        };
+        side.servers.extend(access.map(|access| access.server(new.version)));
     }
     Ok(side)
 }

@@ -9,24 +9,28 @@ use std::time::Duration;
 use ipnet::IpNet;
 use pgha_behavior::logins::{Catalog, Maps, Reported, Rule, Server};
 use pgha_core::postgres::version::PgVersion;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
+use super::files;
 use super::remote::Remote;
 use super::sql::{Psql, literal};
 use crate::output::event::Failure;
 
 const STEP: &str = "read the access rules";
+/// On a source's host, among the state of the adoption.
+const RECORD: &str = "/var/lib/pgha-source/logins.json";
+const TIMEOUT: Duration = Duration::from_secs(30);
 const SETTINGS: &str = "SELECT json_build_object('ssl', current_setting('ssl')::bool, \
     'listen_addresses', current_setting('listen_addresses'), 'maps', \
     ARRAY(SELECT json_build_array(map_name, sys_name, pg_username) FROM pg_ident_file_mappings WHERE error IS NULL))";
 
 /// A running server's rules, and what they depend on.
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Access {
-    #[serde(skip)]
+    #[serde(default)]
     pub(crate) rules: Vec<Reported>,
-    #[serde(skip)]
+    #[serde(default)]
     pub(crate) interfaces: Vec<IpNet>,
     pub(crate) ssl: bool,
     pub(crate) listen_addresses: String,
@@ -38,6 +42,23 @@ impl Access {
     pub(crate) async fn read(remote: &Remote<'_>, psql: &Psql) -> Result<Self, Failure> {
         let (rules, interfaces) = (rules(remote, psql).await?, interfaces(remote).await?);
         Ok(Self { rules, interfaces, ..value(remote, psql, SETTINGS).await? })
+    }
+
+    /// Keeps it for the way back of an adoption in place, which cannot ask a running source.
+    pub(crate) async fn record(&self, remote: &Remote<'_>) -> Result<(), Failure> {
+        let script = format!(
+            "set -e; mkdir -p -m 755 $(dirname {RECORD}); umask 077; cat >{RECORD}.new; sync {RECORD}.new; mv {RECORD}.new {RECORD}"
+        );
+        let text = serde_json::to_vec(self).map_err(|error| remote.failure(STEP, error.to_string()))?;
+        let output = Box::pin(remote.run(STEP, &script, &text, TIMEOUT)).await?;
+        if output.ok() { Ok(()) } else { Err(remote.failure(STEP, output.error_summary())) }
+    }
+
+    /// What [`Self::record`] has kept on this host.
+    pub(crate) async fn recall(remote: &Remote<'_>) -> Result<Option<Self>, Failure> {
+        let files = Box::pin(files::read(&remote.session, &[RECORD])).await.map_err(|it| remote.broken(STEP, &it))?;
+        let record = files.get(RECORD).map(|bytes| serde_json::from_slice::<Self>(bytes)).transpose();
+        record.map_err(|error| remote.failure(STEP, format!("{RECORD} is invalid: {error}")))
     }
 
     pub(crate) fn server(&self, version: PgVersion) -> Server {
@@ -74,7 +95,7 @@ pub(crate) async fn catalog<'a>(
 
 /// The host's addresses with their prefix lengths, without link-local ones.
 pub(crate) async fn interfaces(remote: &Remote<'_>) -> Result<Vec<IpNet>, Failure> {
-    let output = Box::pin(remote.run(STEP, "ip -oneline address show", &[], Duration::from_secs(30))).await?;
+    let output = Box::pin(remote.run(STEP, "ip -oneline address show", &[], TIMEOUT)).await?;
     if !output.ok() {
         return Err(remote.failure(STEP, output.error_summary()));
     }
