@@ -12,10 +12,11 @@ use pgha_core::upgrade::UpgradeState;
 use pgha_core::wire::{Identity, UpgradePhase, UpgradePlan, UpgradeRecord, UpgradeRequest};
 
 use crate::server::{postgres_bin, postgres_version, version_in};
-use crate::world::{World, is_possible};
+use crate::world::{MemberProcess, World, is_possible};
 use crate::{SOON, await_answer, count, make_worms, one_member, place, two_members};
 
 const RESERVE: &str = "three";
+const WARNINGS: &str = "pgha_upgrade_warnings.json";
 const LONG: Duration = Duration::from_secs(120);
 
 struct Staged {
@@ -42,6 +43,17 @@ fn name(text: &str) -> NodeName {
 fn plan(from: Identity, to: Identity, primary: &str) -> UpgradePlan {
     let time_limit = Millis::from_secs(90);
     UpgradePlan { from, to, primary: name(primary), standbys: BTreeSet::new(), reserve: None, time_limit, force: false }
+}
+
+/// The answer of `pgha-agent major`, which must succeed.
+fn major(member: &MemberProcess, command: &str, input: &str) -> String {
+    let file = member.dir.join("input");
+    fs::write(&file, input).unwrap();
+    let mut program = place::as_postgres(&member.program);
+    program.args(["major", command, "--config"]).arg(member.dir.join("agent.toml"));
+    let output = program.stdin(fs::File::open(file).unwrap()).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
 }
 
 async fn await_phase(world: &mut World, member: &str, phase: UpgradePhase) -> UpgradeRecord {
@@ -175,6 +187,92 @@ async fn an_upgrade_that_is_not_staged_stops_nothing() {
     session.batch_execute("CREATE TABLE unaffected ()").await.unwrap();
 }
 
+/// The second run is that of an installer that has missed the first one's answer.
+#[tokio::test]
+async fn the_warnings_of_an_extension_update_are_reported_again() {
+    if !is_possible() {
+        return;
+    }
+    let mut world = one_member().await;
+    let member = world.member("one");
+    let outdated = "CREATE EXTENSION pg_trgm VERSION '1.5';
+        CREATE FUNCTION complain() RETURNS event_trigger LANGUAGE plpgsql AS $$BEGIN
+            RAISE NOTICE 'the format has changed';
+            RAISE WARNING 'some indexes are stale' USING HINT = 'Rebuild them.';
+        END$$;
+        CREATE EVENT TRIGGER complain ON ddl_command_end WHEN tag IN ('ALTER EXTENSION') EXECUTE FUNCTION complain();
+        ALTER EVENT TRIGGER complain ENABLE ALWAYS";
+    member.connect().await.unwrap().batch_execute(outdated).await.unwrap();
+    let warning = r#"pg_trgm in database \"postgres\": NOTICE: the format has changed WARNING: some indexes are stale HINT: Rebuild them.""#;
+    for updates in [true, false] {
+        let report = major(member, "aftercare", "");
+        assert!(report.contains(warning) && report.contains("is updated from 1.5") == updates, "{report}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs two versions: cargo xtask test --long major"]
+async fn the_warnings_of_pg_upgrade_are_reported() {
+    const WARNING: &str = "pg_upgrade: WARNING:  subscription was created, but is not connected HINT:";
+    let mut it = Staged::new().await;
+    let (primary, standby) = (it.primary.clone(), it.standby.clone());
+    let member = it.world.member(&primary);
+    let subscription = "CREATE SUBSCRIPTION s CONNECTION 'host=/none' PUBLICATION p WITH (connect = false)";
+    member.connect().await.unwrap().batch_execute(subscription).await.unwrap();
+    let request = serde_json::json!({"to": it.plan.to.version, "bin_dir": env::var("PGHA_NEW_POSTGRES_BIN").unwrap()});
+    major(member, "request-rehearsal", &request.to_string());
+    major(member, "rehearse", "");
+    let report = major(member, "rehearsal", "");
+    assert!(report.contains(WARNING), "{report}");
+
+    it.begin(UpgradePhase::Released).await;
+    it.world.await_primary(&[], SOON).await;
+    it.world.member(&primary).power_off();
+    assert_eq!(it.world.await_primary(&[&primary], SOON).await, standby);
+    let report = major(it.world.member(&standby), "aftercare", "");
+    assert!(report.contains(WARNING), "{report}");
+}
+
+/// The last table would take ten minutes for each row.
+#[tokio::test]
+#[ignore = "needs two versions: cargo xtask test --long major"]
+async fn no_statistics_prolong_the_outage() {
+    let mut it = Staged::new().await;
+    let primary = it.primary.clone();
+    let tables = "
+        CREATE FUNCTION slow(int) RETURNS bool IMMUTABLE LANGUAGE plpgsql AS $$BEGIN
+            PERFORM pg_sleep(600) WHERE current_setting('application_name') = 'pgha';
+            RETURN true;
+        END$$;
+        CREATE TABLE parent (\"Odd; one\" int, plain int) PARTITION BY RANGE (plain);
+        CREATE TABLE part PARTITION OF parent DEFAULT WITH (autovacuum_enabled = off);
+        ALTER TABLE parent ALTER \"Odd; one\" SET STATISTICS 10000;
+        CREATE INDEX ON parent (slow(plain));
+        CREATE TABLE single (a int, b int) WITH (autovacuum_enabled = off);
+        CREATE STATISTICS large ON a, b FROM single; ALTER STATISTICS large SET STATISTICS 10000;
+        CREATE STATISTICS computed ON (slow(a)) FROM single;
+        INSERT INTO parent SELECT n, n FROM generate_series(1, 10000) AS n; INSERT INTO single TABLE parent;
+        CREATE TABLE last AS SELECT 1 AS id; CREATE INDEX ON last (id) WHERE slow(id); DROP TABLE worms";
+    it.world.member(&primary).connect().await.unwrap().batch_execute(tables).await.unwrap();
+    let record = it.begin(UpgradePhase::Released).await;
+    assert_eq!(record.why, None, "{}", it.world.logs());
+    it.world.await_primary(&[], SOON).await;
+    // The smallest sample gives two bounds.
+    let bounds = "SELECT string_agg(concat_ws(' ', tablename, attname, array_length(histogram_bounds, 1)), ', '
+        ORDER BY tablename, attname) FROM pg_stats WHERE schemaname = 'public'";
+    await_answer(
+        &mut it.world,
+        &primary,
+        bounds,
+        "parent plain 2, part Odd; one 2, part plain 2, single a 2, single b 2",
+    )
+    .await;
+    let targets = "SELECT string_agg(coalesce(target, -1)::text, ' ' ORDER BY name) FROM (
+        SELECT attrelid::regclass::text::name, attstattarget FROM pg_attribute WHERE attname = 'Odd; one'
+        UNION ALL SELECT stxname, stxstattarget FROM pg_statistic_ext) AS targets(name, target)";
+    assert_eq!(it.ask(&primary, targets).await, "-1 10000 10000 10000");
+}
+
 #[tokio::test]
 #[ignore = "needs two versions: cargo xtask test --long major"]
 async fn the_linked_standby_takes_over_with_all_rows() {
@@ -194,9 +292,11 @@ async fn the_linked_standby_takes_over_with_all_rows() {
     let record = it.begin(UpgradePhase::Released).await;
     assert_eq!((record.linked().count(), record.why), (1, None), "{}", it.world.logs());
     it.world.await_primary(&[], SOON).await;
-    let ready =
-        "SELECT sync_state FROM pg_stat_replication, pg_stats WHERE tablename = 'worms' AND state = 'streaming'";
-    assert_eq!(it.ask(&primary, ready).await, "sync");
+    assert_eq!(it.ask(&primary, "SELECT sync_state FROM pg_stat_replication WHERE state = 'streaming'").await, "sync");
+    await_answer(&mut it.world, &primary, "SELECT attname::text FROM pg_stats WHERE tablename = 'worms'", "id").await;
+    let upgraded = it.world.member(&primary).dir.join("upgraded");
+    assert_eq!(fs::read_to_string(upgraded.join(WARNINGS)).unwrap(), "[]");
+    assert!(!upgraded.join("pg_upgrade_output.d").exists());
     make_worms(&mut it.world, &primary, 5).await;
     it.world.await_reason(RESERVE, "upgrade_reserve", SOON).await;
     assert_eq!(it.world.member(RESERVE).probe("/replica").await, Some(503));

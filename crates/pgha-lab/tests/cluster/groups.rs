@@ -421,7 +421,7 @@ pub(crate) fn logical_migration() -> Group {
 
 /// Each section that upgrades first reverts the previous upgrade.
 pub(crate) fn major() -> Group {
-    use major::{afterwards, interruptions, outage, refusals, setup};
+    use major::{afterwards, cases, interruptions, outage, refusals, setup};
     const UPGRADE: &str = "upgrade";
     let sections = [
         Section::new("unconvertible", refusals::unconvertible),
@@ -432,9 +432,8 @@ pub(crate) fn major() -> Group {
         Section::new("consumer", outage::consumer),
         Section::new("killed", interruptions::killed),
         Section::new("power-cuts", interruptions::power_cuts),
-        Section::new("large", outage::large).on_request(),
-        Section::new("many-tables", outage::many_tables).on_request(),
         Section::new("finish", afterwards::finish),
+        Section::new("outages", cases::all).on_request(),
     ];
     let sections = sections.map(|section| section.after(INSTALL).reverting().undone_by(adoption::section::repair));
     Group::new([Section::new(INSTALL, setup::install)].into_iter().chain(sections).collect())

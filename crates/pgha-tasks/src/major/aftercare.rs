@@ -10,6 +10,7 @@ use pgha_host::upgrade_state;
 use super::concerns::collations::{self, Use};
 use super::concerns::concern::{self, blocker, note};
 use super::concerns::{extensions, sql};
+use super::warnings;
 
 /// Temporary functions instead of the extension leave nothing in the database, even after a kill.
 const IS_SOUND: &str = "
@@ -43,12 +44,14 @@ SELECT leftover.indexrelid::regclass AS name
 const PARTITIONED: &str = "
 SELECT format('ANALYZE %s', oid::regclass) AS name FROM pg_class WHERE relkind = 'p' AND NOT relispartition AND relpersistence <> 't'";
 
-/// Returns notes of what it has done, and blockers for what is left to the operator.
+/// Returns notes of what it has done, the warnings of the whole upgrade, and blockers for what is left to the operator.
 pub(super) async fn run(config: &Config) -> anyhow::Result<Vec<Concern>> {
     let standby = sql::names(config, "postgres", "SELECT pg_is_in_recovery()::text AS name").await?;
     ensure!(standby == ["false"], "{} is a standby; run this on the primary", config.name);
     eprintln!("updating extensions");
-    let mut concerns = extensions::update(config).await?;
+    let data_dir = &config.postgres.data_dir;
+    let mut concerns = extensions::update(config, |warning| warnings::add(data_dir, warning)).await?;
+    concerns.extend(warnings::stored(data_dir)?);
     for database in sql::databases(config).await? {
         concerns.extend(repair_indexes(config, &database).await?);
     }

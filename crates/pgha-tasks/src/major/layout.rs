@@ -24,6 +24,8 @@ pub(super) const LOOKUP: &str = "pgha_upgrade_lookup.json";
 pub(super) const SAVED: [&str; 2] = [SAVED_SLOTS, SAVED_LOOKUP];
 /// In every new data directory until clients are admitted, because a linked standby may become the primary before that.
 pub(super) const FOR_WARM_UP: [&str; 2] = [SLOTS, LOOKUP];
+/// In every new data directory until the upgrade is finished.
+pub(super) const WARNINGS: &str = "pgha_upgrade_warnings.json";
 /// In the primary's new data directory, until the switch.
 pub(super) const MANIFEST: &str = "pgha.upgrade-manifest";
 /// The name of the bootstrap superuser, in a new data directory.

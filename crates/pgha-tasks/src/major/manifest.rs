@@ -11,7 +11,7 @@ use pgha_postgres::datadir::own_files::is_own;
 use pgha_postgres::system::file::at;
 use serde::{Deserialize, Serialize};
 
-use super::layout::FOR_WARM_UP;
+use super::layout::{FOR_WARM_UP, WARNINGS};
 use super::relations::{Relation, first_file, prefetch};
 
 /// All paths are relative to the data directory.
@@ -108,8 +108,8 @@ impl Listing {
             let path = format!("{prefix}{}", name.to_string_lossy());
             let is_directory = kind.is_dir() || kind.is_symlink() && entry.path().is_dir();
             let is_shared = match prefix {
-                "" if is_directory => !is_own(&name, true) && name != "pg_upgrade_output.d",
-                "" => name == "PG_VERSION" || FOR_WARM_UP.iter().any(|it| name == *it),
+                "" if is_directory => !is_own(&name, true),
+                "" => ["PG_VERSION", WARNINGS].iter().chain(&FOR_WARM_UP).any(|it| name == *it),
                 "pg_replslot/" | "pg_wal/archive_status/" => false,
                 _ => name != "pg_internal.init" && name != "pgsql_tmp" && !is_foreign(&path, version),
             };

@@ -14,10 +14,10 @@ use pgha_postgres::datadir::line::setting_in;
 use pgha_postgres::datadir::own_files::is_own;
 use pgha_postgres::system::file::{at, found};
 
-use super::layout::{self, FOR_WARM_UP};
+use super::layout::{self, FOR_WARM_UP, WARNINGS};
 
 /// They describe the cluster that is left behind.
-const OBSOLETE: [&str; 3] = ["autoprewarm.blocks", "current_logfiles", "lost+found"];
+const OBSOLETE: [&str; 4] = ["autoprewarm.blocks", "current_logfiles", "lost+found", WARNINGS];
 
 /// Replaces the configuration from `initdb` with the member's. The first start adds the cluster's settings.
 pub(super) fn configure(state: &UpgradeState) -> io::Result<()> {

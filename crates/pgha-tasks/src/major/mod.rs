@@ -23,7 +23,9 @@ mod rehearsal;
 mod relations;
 mod server_options;
 pub mod stage;
+mod statistics;
 #[cfg(test)]
 mod tests;
 pub mod transfer;
 pub mod warm_up;
+mod warnings;

@@ -1,8 +1,8 @@
-//! Runs `pg_upgrade --link`, and explains its failure.
+//! Runs `pg_upgrade --link`, keeps its warnings, and explains its failure.
 
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Output, Stdio};
 
 use anyhow::{Context as _, ensure};
@@ -15,11 +15,15 @@ use rustix::process::{Pid, getpriority_process, setpriority_process};
 use tokio::process::Command;
 
 use super::layout::INSTALL_USER;
+use super::warnings::{self, entries};
 use super::{processes, server_options};
 
 /// They override the settings of roles and databases. The agent's sandbox forbids JIT compilation.
 const SESSION: &str = "-c jit=off -c statement_timeout=0 -c lock_timeout=0 -c idle_session_timeout=0 \
     -c idle_in_transaction_session_timeout=0 -c default_transaction_read_only=off";
+
+/// In the new data directory. It has a directory for each run, with the dumps, the reports and the logs.
+const OUTPUT: &str = "pg_upgrade_output.d";
 
 /// Each job needs a connection.
 const MAX_JOBS: usize = 8;
@@ -81,7 +85,8 @@ impl Run<'_> {
         let mut cleanup = Cleanup { work: &work, old: (!is_live).then_some(&old), new: &new, has_processes: false };
         let jobs = std::thread::available_parallelism().map_or(1, usize::from).min(MAX_JOBS);
         command.args(server_options::prepare(postgres, &old, self.to, &new, &work).await?);
-        command.args(["--link", "--no-sync"]).args(is_live.then_some("--check"));
+        // Otherwise it deletes the reports that its warnings refer to.
+        command.args(["--link", "--no-sync", if is_live { "--check" } else { "--retain" }]);
         command.args([format!("--jobs={jobs}"), format!("--username={}", self.user()?)]);
         // The ports only name sockets, and must differ for a check.
         let new_port = if postgres.port == 50432 { 50433 } else { 50432 };
@@ -110,6 +115,13 @@ impl Run<'_> {
             cause(&output, &new)
         );
         cleanup.has_processes = false;
+        if !is_live {
+            let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+            let (all, last_run) = (new.join(OUTPUT), entries(&new.join(OUTPUT)).into_iter().max());
+            warnings::store(&new, &stdout, &stderr, &work, last_run.as_deref())?;
+            // The dumps have password hashes.
+            files::remove(&all).map_err(at(&all))?;
+        }
         Ok(())
     }
 }
@@ -136,9 +148,8 @@ fn cause(output: &Output, new: &Path) -> String {
     let failure = stdout.rsplit(" ok\n").next().unwrap_or_default();
     let words = failure.lines().filter(|line| !line.contains(" -c config_file=")).flat_map(str::split_whitespace);
     let mut text = words.chain(stderr.split_whitespace()).collect::<Vec<_>>().join(" ");
-    let entries = |dir: PathBuf| fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
-    let last_run = entries(new.join("pg_upgrade_output.d")).max();
-    for path in last_run.into_iter().flat_map(|run| entries(run.join("log")).chain(entries(run))) {
+    let last_run = entries(&new.join(OUTPUT)).into_iter().max();
+    for path in last_run.into_iter().flat_map(|run| [entries(&run.join("log")), entries(&run)].concat()) {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let Some(Ok(content)) = stdout.contains(&*name).then(|| fs::read(&path)) else { continue };
         // A log also has statements, which can contain passwords.

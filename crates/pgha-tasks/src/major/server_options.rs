@@ -23,6 +23,10 @@ const ISOLATED: &str = "-c hba_file=hba.conf -c ident_file=ident.conf -c ssl=off
     -c synchronous_standby_names= -c max_worker_processes=0 -c max_logical_replication_workers=0 -c shared_buffers=128MB \
     -c huge_pages=off -c logging_collector=off -c log_destination=stderr -c log_statement=none -c lc_messages=C";
 
+/// They spare work whose result is discarded: the entries of `pg_stat_statements`, a log of all statements, and the statistics of
+/// the empty cluster.
+const FAST: &str = "-c compute_query_id=off -c log_min_duration_statement=-1 -c default_statistics_target=1";
+
 /// Both servers keep these values of the old control file, because a standby cannot replay WAL with higher limits.
 const RECORDED: [(&str, &str); 7] = [
     ("wal_level setting", "wal_level"),
@@ -53,7 +57,7 @@ pub(super) async fn prepare(
 ) -> anyhow::Result<[String; 2]> {
     write_files(&member.data_dir, to, new_data, work)?;
     let control = ControlData::read(&member.bin_dir, old_data).await?;
-    let mut common = ISOLATED.to_owned();
+    let mut common = format!("{ISOLATED} {FAST}");
     for (label, name) in RECORDED {
         common.push_str(&format!(" -c {name}={}", control.field::<String>(label)?));
     }

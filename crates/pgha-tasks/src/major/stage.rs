@@ -18,7 +18,7 @@ use pgha_postgres::datadir::auto_conf;
 use pgha_postgres::datadir::{control, external, own_files};
 use pgha_postgres::system::syncfs::FileSystems;
 
-use super::layout::{self, CONTROL, INSTALL_USER, SAVED};
+use super::layout::{self, CONTROL, INSTALL_USER, SAVED, WARNINGS};
 use super::pg_upgrade::Run;
 use super::{new_cluster, placement, processes, records};
 
@@ -139,5 +139,6 @@ fn remove(config: &Config, state: &UpgradeState) -> anyhow::Result<()> {
     SAVED.iter().try_for_each(|name| files::remove(&config.state_dir.join(name)))?;
     // A clone may have brought them along.
     records::forget_warm_up(config)?;
+    files::remove(&config.postgres.data_dir.join(WARNINGS))?;
     Ok(upgrade_state::remove(&config.state_dir)?)
 }

@@ -53,7 +53,7 @@ impl Host {
         for name in ["base/5/1259", "base/5/16390_init", "global/pg_control", "pg_replslot/a/state", "server.key"] {
             host.write(&format!("new/{name}"), &[2]);
         }
-        for name in layout::FOR_WARM_UP {
+        for name in layout::FOR_WARM_UP.into_iter().chain([layout::WARNINGS]) {
             host.write(&format!("new/{name}"), &[]);
         }
         host.write("new/pg_wal/000000010000000000000009", &[3, 0, 0, 0]);
@@ -102,6 +102,7 @@ fn a_standby_links_its_own_files_and_fetches_only_the_rest() {
         assert_eq!(fs::read(standby.path(copied)).unwrap(), fs::read(primary.path(copied)).unwrap(), "{copied}");
     }
     assert!(layout::FOR_WARM_UP.iter().all(|name| standby.path("new").join(name).exists()));
+    assert!(standby.path("new").join(layout::WARNINGS).exists());
     for absent in ["new/base/5/16390", "new/base/5/16384_fsm", "new/pg_replslot/a", "new/server.key"] {
         assert!(!standby.path(absent).exists(), "{absent}");
     }

@@ -62,8 +62,15 @@ pub(super) fn receive(state: &UpgradeState, wal: Option<&Path>, stream: &mut imp
         };
         created.map_err(at(&path))?;
     }
-    manifest.linked.iter().try_for_each(|relation| relation.link(&old, &new))?;
-    for copied in &manifest.copied {
+    std::thread::scope(|scope| {
+        let linking = scope.spawn(|| manifest.linked.iter().try_for_each(|relation| relation.link(&old, &new)));
+        let copied = receive_files(&manifest.copied, &new, mode, stream);
+        linking.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)).and(copied)
+    })
+}
+
+fn receive_files(files: &[CopiedFile], new: &Path, mode: u32, stream: &mut impl BufRead) -> anyhow::Result<()> {
+    for copied in files {
         let path = new.join(&copied.path);
         let mut write = || {
             // An existing file could be a link to the old data.

@@ -3,7 +3,7 @@
 set -euo pipefail
 old=/usr/lib/postgresql/15/bin new=/usr/lib/postgresql/17/bin
 work=$(mktemp --directory --tmpdir=/var/lib/postgresql)
-trap 'rm -rf "$work"' EXIT
+trap 'rm -rf "$work"; sync' EXIT
 cd "$work"
 {
     # The cluster is idle, so the copy only needs crash recovery.

@@ -17,19 +17,23 @@ const WAIT: Duration = Duration::from_mins(10);
 
 pub(super) struct Clients {
     writers: Workload,
-    probe: Probe,
+    probe: Option<Probe>,
 }
 
 impl Clients {
     /// Returns when the writers have committed.
     pub(super) fn start(site: &Site<'_>) -> Result<Self> {
+        let members = DATABASES.iter().map(|name| site.lab.host(name)).collect::<Result<Vec<_>, _>>()?;
+        let probe = Some(Probe::start(&superuser(site, BALANCER)?, &members)?);
+        Ok(Self { probe, ..Self::start_writers(site)? })
+    }
+
+    /// Without the probe, whose 60 logins per second would take CPU time that a bare `pg_upgrade` has to itself.
+    pub(super) fn start_writers(site: &Site<'_>) -> Result<Self> {
         let server = site.cluster()?.application(&site.secrets())?;
         let server = server.at((server.address.ip(), WRITE_PORT).into());
         wait("a write", || query(&server, "DROP TABLE IF EXISTS pgha_workload"))?;
-        let members = DATABASES.iter().map(|name| site.lab.host(name)).collect::<Result<Vec<_>, _>>()?;
-        let settings = Settings::beside_procedure(server, WAIT);
-        let clients =
-            Self { probe: Probe::start(&superuser(site, BALANCER)?, &members)?, writers: Workload::start(settings)? };
+        let clients = Self { probe: None, writers: Workload::start(Settings::beside_procedure(server, WAIT))? };
         clients.lap()?;
         Ok(clients)
     }
@@ -54,8 +58,9 @@ impl Clients {
 
     pub(super) fn finish(self, allows_errors: bool) -> Result<String> {
         self.lap()?;
-        let probed = self.probe.finish()?;
-        ensure!(probed.sightings > 0 && probed.overlaps.is_empty(), "not exactly one writable server: {probed:?}");
+        if let Some(probed) = self.probe.map(Probe::finish).transpose()? {
+            ensure!(probed.sightings > 0 && probed.overlaps.is_empty(), "not exactly one writable server: {probed:?}");
+        }
         let report = self.writers.finish()?;
         let errors = report.refused + report.in_doubt;
         ensure!(report.holds() && (errors == 0 || allows_errors), "the writers:\n{report}");

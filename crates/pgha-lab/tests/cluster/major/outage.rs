@@ -6,9 +6,9 @@ use anyhow::{Context as _, Result, ensure};
 use pgha_lab::cluster::BALANCER;
 
 use super::clients::Clients;
+use super::profile;
 use super::setup::{
-    NEW, SCALE, UPGRADE, await_standbys, begin_at_old, check_contents, on_primary, primary, resize, superuser, version,
-    who_logged,
+    NEW, UPGRADE, await_standbys, begin_at_old, check_contents, on_primary, primary, superuser, version, who_logged,
 };
 use crate::pooler::setup::libpq;
 use crate::site::Site;
@@ -18,34 +18,37 @@ use crate::sites::layout::query;
 use crate::sites::section::CLONE;
 use crate::steps::run;
 
-/// pgbench's scale for 2 GB.
-const LARGE: u32 = 137;
-
-pub(crate) fn small(site: &Site<'_>) -> Result<String> {
-    begin_at_old(site)?;
-    measure(site)
+/// What the goal derives from, in seconds.
+#[derive(Clone, Copy)]
+pub(super) struct Baseline {
+    bare: f64,
+    switchover: f64,
 }
 
-pub(crate) fn large(site: &Site<'_>) -> Result<String> {
-    begin_at_old(site)?;
-    let note = format!("{}: {}", resize(site, LARGE)?, measure(site)?);
-    begin_at_old(site)?;
-    resize(site, SCALE)?;
-    Ok(note)
-}
+impl Baseline {
+    /// The clients keep writing.
+    pub(super) fn measure(site: &Site<'_>, start: fn(&Site<'_>) -> Result<Clients>) -> Result<(Self, Clients)> {
+        if !site.lab.host(primary(site)?)?.exec("test -d /usr/lib/postgresql/17")?.success() {
+            run(site, &format!("{UPGRADE} --rehearse"))?;
+        }
+        let bare = on_primary(site, "bash", include_str!("bare.sh"))?;
+        let bare: f64 = bare.lines().next().unwrap_or_default().parse().context(bare.clone())?;
+        await_standbys(site, 2)?;
+        let clients = start(site)?;
+        site.lab.host(primary(site)?)?.run("pghactl switchover --yes")?;
+        await_standbys(site, 2)?;
+        Ok((Self { bare, switchover: clients.lap()?.as_secs_f64() }, clients))
+    }
 
-pub(crate) fn many_tables(site: &Site<'_>) -> Result<String> {
-    let each = |statement: &str| {
-        let script = format!(
-            "SET synchronous_commit = off;\nSELECT format('{statement}', n) FROM generate_series(1, 10000) AS n \\gexec"
-        );
-        begin_at_old(site)?;
-        on_primary(site, "psql --quiet --set=ON_ERROR_STOP=1 app", &script)
-    };
-    each("CREATE TABLE IF NOT EXISTS many_%s AS SELECT 1 AS id")?;
-    let note = measure(site)?;
-    each("DROP TABLE many_%s")?;
-    Ok(note)
+    /// `gap` is that of the only upgrade since this Unix time.
+    pub(super) fn compare(self, site: &Site<'_>, gap: f64, since: u64) -> Result<String> {
+        let (Self { bare, switchover }, phases) = (self, profile::describe(site, since, gap)?);
+        let (goal, ratio) = (1.5f64.mul_add(bare, switchover), (gap - switchover) / bare);
+        Ok(format!(
+            "write gap {gap:.1} s ({phases}); bare pg_upgrade {bare:.1} s, switchover {switchover:.1} s, goal {goal:.1} s, \
+             ratio {ratio:.2}"
+        ))
+    }
 }
 
 /// `pg_upgrade` drops the slots of version 15. The consumer misses no row, not even that of a job that runs as soon as
@@ -78,17 +81,9 @@ pub(crate) fn consumer(site: &Site<'_>) -> Result<String> {
     Ok(note)
 }
 
-fn measure(site: &Site<'_>) -> Result<String> {
-    if !site.lab.host(primary(site)?)?.exec("test -d /usr/lib/postgresql/17")?.success() {
-        run(site, &format!("{UPGRADE} --rehearse"))?;
-    }
-    let bare = on_primary(site, "bash", include_str!("bare.sh"))?;
-    let bare: f64 = bare.lines().next().unwrap_or_default().parse().context(bare.clone())?;
-    await_standbys(site, 2)?;
-    let clients = Clients::start(site)?;
-    site.lab.host(primary(site)?)?.run("pghactl switchover --yes")?;
-    await_standbys(site, 2)?;
-    let (switchover, since) = (clients.lap()?.as_secs_f64(), UNIX_EPOCH.elapsed()?.as_secs());
+pub(crate) fn small(site: &Site<'_>) -> Result<String> {
+    begin_at_old(site)?;
+    let ((baseline, clients), since) = (Baseline::measure(site, Clients::start)?, UNIX_EPOCH.elapsed()?.as_secs());
     let output = run(site, UPGRADE)?;
     let gap = clients.lap()?.as_secs_f64();
     let rows = clients.finish(false)?;
@@ -103,8 +98,6 @@ fn measure(site: &Site<'_>) -> Result<String> {
     let outdated = query(&superuser(site, BALANCER)?, outdated)?;
     ensure!(outdated.is_empty(), "these extensions were not updated: {outdated}");
     check_contents(site)?;
-    let goal = 1.5f64.mul_add(bare, switchover);
-    Ok(format!(
-        "write gap {gap:.1} s, estimate {estimate:.1} s; bare pg_upgrade {bare:.1} s, switchover {switchover:.1} s, goal {goal:.1} s; {rows}"
-    ))
+    ensure!(!output.contains("needs action"), "an ordinary upgrade has a warning:\n{output}");
+    Ok(format!("{}; estimate {estimate:.1} s; {rows}", baseline.compare(site, gap, since)?))
 }

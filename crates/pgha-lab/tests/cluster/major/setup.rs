@@ -13,7 +13,7 @@ pub(super) const UPGRADE: &str = "upgrade lab.toml --major --yes";
 pub(super) const OLD: u8 = 15;
 pub(super) const NEW: u8 = 17;
 /// pgbench's scale for 200 MB.
-pub(super) const SCALE: u32 = 13;
+const SCALE: u32 = 13;
 
 pub(crate) fn install(site: &Site<'_>) -> Result<String> {
     site.lab.in_parallel(pgha_lab::Host::offer_previous_postgres)?;

@@ -12,6 +12,8 @@ use tokio::process::Command;
 
 /// Timeout of a query of the catalogs.
 const TIMEOUT: Duration = Duration::from_secs(120);
+/// Separates the warnings of a login from those of a statement.
+const CONNECTED: &str = "pgha-connected";
 
 /// The rows of a query, by the names of its columns.
 pub(crate) async fn rows<T: DeserializeOwned>(config: &Config, database: &str, query: &str) -> anyhow::Result<Vec<T>> {
@@ -41,7 +43,7 @@ pub(crate) async fn databases(config: &Config) -> anyhow::Result<Vec<String>> {
 pub(crate) fn client(config: &Config, program: &str) -> Command {
     let postgres = &config.postgres;
     let options = format!(
-        "{} -c session_replication_role=replica -c client_min_messages=error",
+        "{} -c session_replication_role=replica -c client_min_messages=notice",
         session::options(postgres.version)
     );
     let mut command = Command::new(postgres.bin_dir.join(program));
@@ -54,16 +56,34 @@ pub(crate) fn client(config: &Config, program: &str) -> Command {
 
 /// Runs a program and returns its output. The error is what it has printed.
 pub(crate) async fn output(command: &mut Command) -> anyhow::Result<String> {
+    Ok(output_and_messages(command).await?.0)
+}
+
+async fn output_and_messages(command: &mut Command) -> anyhow::Result<(String, String)> {
     let program = command.as_std().get_program().display().to_string();
     let output = command.output().await.with_context(|| format!("cannot run {program}"))?;
-    let errors = String::from_utf8_lossy(&output.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
-    ensure!(output.status.success(), if errors.is_empty() { format!("{program}: {}", output.status) } else { errors });
-    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let messages = stderr.split_once(CONNECTED).map_or(&*stderr, |(_, rest)| rest);
+    let messages = messages.split_whitespace().collect::<Vec<_>>().join(" ");
+    ensure!(
+        output.status.success(),
+        if messages.is_empty() { format!("{program}: {}", output.status) } else { messages }
+    );
+    Ok((String::from_utf8_lossy(&output.stdout).into_owned(), messages))
 }
 
 /// Runs a statement as the first of its session, which the update of some extensions demands.
 pub(crate) async fn execute(config: &Config, database: &str, statement: &str) -> anyhow::Result<String> {
+    Ok(execute_with_messages(config, database, statement).await?.0)
+}
+
+/// The same, and the statement's warnings and notices on one line.
+pub(crate) async fn execute_with_messages(
+    config: &Config,
+    database: &str,
+    statement: &str,
+) -> anyhow::Result<(String, String)> {
     let mut psql = client(config, "psql");
-    psql.args(["--no-psqlrc", "--quiet", "--no-align", "--tuples-only", "--command", statement]);
-    output(psql.env("PGDATABASE", database)).await
+    psql.args(["--no-psqlrc", "--quiet", "--no-align", "--tuples-only", "--command", &format!("\\warn {CONNECTED}")]);
+    output_and_messages(psql.args(["--command", statement]).env("PGDATABASE", database)).await
 }

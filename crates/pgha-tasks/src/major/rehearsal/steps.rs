@@ -14,7 +14,7 @@ use super::{copy, integrity, server, store};
 use crate::major::concerns::concern::{self, blocker};
 use crate::major::concerns::{extensions, settings, survey};
 use crate::major::manifest::Manifest;
-use crate::major::{new_cluster, pg_upgrade, warm_up};
+use crate::major::{new_cluster, pg_upgrade, statistics, warnings};
 use crate::restore::verification;
 
 pub(super) async fn rehearse(config: &Config, file: &Path, request: &RehearsalRequest) -> anyhow::Result<Rehearsal> {
@@ -53,8 +53,8 @@ pub(super) async fn rehearse(config: &Config, file: &Path, request: &RehearsalRe
         let ((), sync) = step(config, "syncing the new files", sync(new_data)).await?;
         server::configure(new, &settings)?;
         let (_, start) = step(config, "starting the new version", server::start(new)).await?;
-        let analysis = warm_up::analyze(to, &new.postgres.socket_dir, new.postgres.port, &new.postgres.superuser);
-        let ((), analyze) = step(config, "gathering statistics", analysis).await?;
+        let ((), analyze) = step(config, "gathering statistics", statistics::gather(&new.postgres, None)).await?;
+        let analyze = analyze.min(statistics::BUDGET);
         anyhow::Ok(Measured { pg_upgrade, manifest, copied_bytes, sync, start, analyze })
     };
     let measured = match Box::pin(rest_of_outage).await {
@@ -62,7 +62,9 @@ pub(super) async fn rehearse(config: &Config, file: &Path, request: &RehearsalRe
         Err(error) => return Ok(blocked(&error, Some(pg_upgrade))),
     };
 
-    let (mut concerns, _) = step(config, "updating extensions", extensions::update(new)).await?;
+    let updates = extensions::update(new, |warning| warnings::add(new_data, warning));
+    let (mut concerns, _) = step(config, "updating extensions", updates).await?;
+    concerns.extend(warnings::stored(new_data)?);
     concerns.extend(step(config, "running pg_amcheck", integrity::check(new, &collations)).await?.0);
     concerns.extend(query(config, new, request).await);
     let concerns = concern::sorted(concerns);
