@@ -41,7 +41,7 @@ pub(super) struct Limits {
 }
 
 /// The file of the balancer `host`. `login_roles` lists the pooler's own roles in PostgreSQL.
-pub(super) fn text(addresses: Addresses<'_>, host: &Host, login_roles: &str) -> String {
+pub(in crate::roles) fn text(addresses: Addresses<'_>, host: &Host, login_roles: &str) -> String {
     let cluster = addresses.cluster;
     let rules = Lines::of(cluster);
     let members: BTreeSet<Network> =
