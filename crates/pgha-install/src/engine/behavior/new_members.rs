@@ -9,7 +9,7 @@ use super::sides::{Kind, Manager};
 use crate::engine::rollout::is_joining;
 use crate::host::facts::Facts;
 use crate::host::remote::Remote;
-use crate::roles::{Blueprint, member_has_returned};
+use crate::roles::{Blueprint, member_has_moved, member_has_returned};
 
 /// `None` without a new member, and without a leader: an installation or a repair has nothing to compare with.
 pub(crate) fn of_new_members<'a>(
@@ -26,10 +26,14 @@ pub(crate) fn of_new_members<'a>(
 
 /// The member to compare with, and the new ones.
 fn sides<'a>(cluster: &'a Cluster, all: &BTreeMap<String, Facts>) -> Option<(&'a Host, Vec<&'a Host>)> {
+    // A member that was removed while it was down is new again. One with another address is not.
+    let is_new = |host: &Host, facts: &Facts| {
+        is_joining(cluster, host, facts) || (member_has_returned(cluster, host, all) && !member_has_moved(host, facts))
+    };
     let (new, others): (Vec<_>, Vec<_>) = cluster
         .members()
         .filter_map(|host| Some((host, all.get(host.name.as_str())?)))
-        .partition(|(host, facts)| is_joining(cluster, host, facts) || member_has_returned(cluster, host, all));
+        .partition(|(host, facts)| is_new(host, facts));
     // The leader may be leaving, and is then stopped before the comparison.
     let (old, _) = others.into_iter().filter(|(_, it)| it.is_in_use()).max_by_key(|(_, it)| it.is_leader())?;
     let is_due = !new.is_empty() && all.values().any(Facts::is_leader);
