@@ -3,7 +3,7 @@
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
-use crate::engine::behavior::Acceptance;
+use crate::engine::behavior::{Acceptance, Place};
 use crate::engine::gates::CopyProgress;
 use crate::engine::interrupt::Interrupt;
 use crate::engine::outcome::Outcome;
@@ -30,8 +30,10 @@ pub(crate) struct Run<'a> {
     /// `--recreate`: dropped databases and schemas are created empty.
     pub(crate) recreates: bool,
     pub(crate) acceptance: &'a Acceptance,
+    /// The primary of the source, while an adoption installs new hosts.
+    pub(crate) source: Option<Place<'a>>,
     pub(crate) copy_progress: CopyProgress,
-    /// The new members, once they have got their packages and files ahead of the other hosts.
+    /// The hosts that have got their packages and files ahead of the rollout.
     pub(crate) prepared: OnceCell<Vec<String>>,
 }
 

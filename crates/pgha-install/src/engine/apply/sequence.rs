@@ -7,7 +7,7 @@ use super::external_source;
 use super::migration::{forget_former_primary, start_former_primary, stop_and_replace};
 use super::rolling_change::{HOST_PHASES, rolling_change};
 use super::steps::{INTERRUPTED, apply_change, mark_restarts, write_manifest};
-use crate::engine::behavior::{Purpose, of_new_members};
+use crate::engine::behavior::{Comparison, Kind, Manager, Purpose, of_new_members};
 use crate::engine::control::{change_settings, mark_pause, pause_failover, resume_failover, unmark_pause};
 use crate::engine::databases::create_databases;
 use crate::engine::gates::await_zookeeper;
@@ -27,7 +27,7 @@ use crate::host::remote::Remote;
 use crate::output::event::{Event, Failure};
 use crate::roles::cluster_settings::strict;
 use crate::roles::migration::FORMER_PRIMARY;
-use crate::roles::{Phase, registry};
+use crate::roles::{Blueprint, Phase, registry};
 
 /// Applies the plan, and verifies the result.
 pub(crate) async fn apply_and_verify(run: &Run<'_>) -> Result<(), Outcome> {
@@ -139,16 +139,28 @@ async fn roll_out<'a>(run: &Run<'a>, rollout: &Rollout<'a>) -> Result<&'a Remote
     Ok(primary)
 }
 
-/// Gives new members their packages and files, and compares their behavior with the cluster's before any other host depends
-/// on them. After a refusal they are still new, so the next run compares again.
+/// Compares new members with the cluster before any other host depends on them. After a refusal they are still new, so the
+/// next run compares again. The first members of an adoption get the source's files before they start.
 async fn prepare_new_members(run: &Run<'_>) -> Result<(), Outcome> {
-    let Some(comparison) = of_new_members(run.blueprint, run.remotes, run.facts) else { return Ok(()) };
-    let names: Vec<String> = comparison.new.iter().map(|(remote, _)| remote.name()).collect();
+    if let Some(comparison) = of_new_members(run.blueprint, run.remotes, run.facts) {
+        prepare_ahead(run, comparison.new.iter().map(|(remote, _)| remote.name()).collect()).await?;
+        Box::pin(comparison.run(Purpose::Move, run.acceptance, run.reporter)).await.map_err(|it| run.fail(it))?;
+    } else if let Some(old) = run.source.filter(|_| !run.facts.values().any(registry::runs_agent)) {
+        prepare_ahead(run, run.remotes.iter().map(Remote::name).collect()).await?;
+        let Blueprint { cluster, secrets, .. } = run.blueprint;
+        let new = run.members().map(|remote| (remote, Manager::Pgha { cluster, secrets })).collect();
+        Box::pin(Comparison { kind: Kind::Adoption, cluster, old, new }.carry_files(run.reporter)).await;
+    }
+    Ok(())
+}
+
+/// Gives these hosts their packages and files, which the rollout then skips.
+async fn prepare_ahead(run: &Run<'_>, names: Vec<String>) -> Result<(), Outcome> {
     let work = run.work(&run.plan.hosts.iter().filter(|plan| names.contains(&plan.host)).collect::<Vec<_>>());
     run.judge(&join_all(work.iter().map(|work| mark_restarts(*work, &HOST_PHASES))).await)?;
     apply_phase(run, Phase::Prepare, &work).await?;
     run.prepared.get_or_init(|| names);
-    Box::pin(comparison.run(Purpose::Move, run.acceptance, run.reporter)).await.map_err(|failure| run.fail(failure))
+    Ok(())
 }
 
 /// Opens the ports of all hosts before anything else, because new and moved ZooKeeper servers must reach them for a quorum.

@@ -34,34 +34,46 @@ impl Comparison<'_> {
         acceptance: &Acceptance,
         reporter: &Reporter,
     ) -> Result<(), Failure> {
-        let (mut new, mut all) = (Vec::new(), Vec::new());
-        let found = join_all(self.new.iter().map(|place| Box::pin(self.new_side(*place)))).await;
-        for ((remote, _), found) in self.new.iter().zip(found) {
-            match found {
-                Ok(Some(found)) => new.push(found),
-                Ok(None) if purpose == Purpose::Plan => reporter.report(&not_yet(&remote.name())),
-                Ok(None) => all.push(unchecked(&remote.name(), &remote.failure(STEP, "PostgreSQL is not installed"))),
-                Err(failure) => all.push(unchecked(&remote.name(), &failure)),
-            }
-        }
-        if new.is_empty() && all.is_empty() {
-            return Ok(());
-        }
-        if !new.is_empty() {
+        let (found, mut all) = Box::pin(self.find(purpose, reporter)).await;
+        if let Some(it) = &found {
             reporter.report(&Event::Waiting { what: "the comparison of behavior".to_owned() });
-            match Box::pin(old_side(self.old)).await {
-                Ok(old) => {
-                    let it = Move { kind: self.kind, old, new, carries: purpose != Purpose::Plan, reporter };
-                    all.extend(Box::pin(self.differences(&it)).await);
-                }
-                Err(failure) => all.push(unchecked(&self.old.0.name(), &failure)),
-            }
+            all.extend(Box::pin(self.differences(it)).await);
+        } else if all.is_empty() {
+            return Ok(());
         }
         let (events, refusal) = judge(all, acceptance, purpose);
         for event in &events {
             reporter.report(event);
         }
         refusal.map_or(Ok(()), Err)
+    }
+
+    /// Only carries over the files, for servers that may need them to start. A comparison must follow.
+    pub(crate) async fn carry_files(&self, reporter: &Reporter) {
+        if let (Some(it), _) = Box::pin(self.find(Purpose::Preview, reporter)).await {
+            let _reported_by_the_comparison = Box::pin(outside::differences(&it)).await;
+        }
+    }
+
+    /// The servers that can be compared, and a difference for each of the others.
+    async fn find<'a>(&'a self, purpose: Purpose, reporter: &'a Reporter) -> (Option<Move<'a>>, Vec<Difference>) {
+        let (mut new, mut others) = (Vec::new(), Vec::new());
+        let found = join_all(self.new.iter().map(|place| Box::pin(self.new_side(*place)))).await;
+        for ((remote, _), found) in self.new.iter().zip(found) {
+            let host = remote.name();
+            match found {
+                Ok(Some(found)) => new.push(found),
+                Ok(None) if purpose == Purpose::Plan => reporter.report(&not_yet(&host)),
+                Ok(None) => others.push(unchecked(&host, &remote.failure(STEP, "PostgreSQL is not installed"))),
+                Err(failure) => others.push(unchecked(&host, &failure)),
+            }
+        }
+        if new.is_empty() {
+            return (None, others);
+        }
+        let old = Box::pin(old_side(self.old)).await;
+        let old = old.inspect_err(|failure| others.push(unchecked(&self.old.0.name(), failure))).ok();
+        (old.map(|old| Move { kind: self.kind, old, new, carries: purpose != Purpose::Plan, reporter }), others)
     }
 
     /// Both sides are the same servers, with the same programs.
@@ -82,7 +94,6 @@ impl Comparison<'_> {
     }
 
     async fn differences(&self, it: &Move<'_>) -> Vec<Difference> {
-        // Libraries and dictionaries may need the environment, which is carried over with the settings.
         let mut topics = vec![
             ("settings", Box::pin(settings::differences(it)).await),
             ("outside", Box::pin(outside::differences(it)).await),

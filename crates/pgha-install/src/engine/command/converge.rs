@@ -2,8 +2,9 @@
 
 use super::context::Context;
 use super::error::CommandError;
+use crate::engine::apply::Run;
 use crate::engine::apply::sequence::apply_and_verify;
-use crate::engine::behavior::of_new_members;
+use crate::engine::behavior::{Place, of_new_members};
 use crate::engine::outcome::Outcome;
 use crate::engine::stages::{self, Confirmation, MAX_PASSES};
 use crate::roles::Blueprint;
@@ -13,12 +14,14 @@ pub(crate) async fn converge(context: &Context, blueprint: &Blueprint) -> Result
     converge_with(context, blueprint, &|dangers| context.confirm(dangers)).await
 }
 
-/// For a step after which the same command converges again.
-pub(crate) async fn converge_without_summary(
+/// For the new hosts of an adoption, whose primary is `source`. A step after which the command converges again has no summary.
+pub(crate) async fn converge_standby(
     context: &Context,
     blueprint: &Blueprint,
+    source: Option<Place<'_>>,
+    has_summary: bool,
 ) -> Result<Outcome, CommandError> {
-    run_passes(context, blueprint, &|dangers| context.confirm(dangers), false).await
+    run_passes(context, blueprint, &|dangers| context.confirm(dangers), source, has_summary).await
 }
 
 /// Converges the hosts, with the caller's confirmation.
@@ -27,7 +30,7 @@ pub(crate) async fn converge_with(
     blueprint: &Blueprint,
     confirm: &dyn Fn(&[String]) -> bool,
 ) -> Result<Outcome, CommandError> {
-    run_passes(context, blueprint, confirm, true).await
+    run_passes(context, blueprint, confirm, None, true).await
 }
 
 /// Takes several passes if a change cannot be made in one.
@@ -35,6 +38,7 @@ async fn run_passes(
     context: &Context,
     blueprint: &Blueprint,
     confirm: &dyn Fn(&[String]) -> bool,
+    source: Option<Place<'_>>,
     has_summary: bool,
 ) -> Result<Outcome, CommandError> {
     let run = context.with_hosts(blueprint, async |hosts| {
@@ -57,7 +61,7 @@ async fn run_passes(
             }
             stages::show_plan(hosts, &facts, &mut plan).await?;
             confirmation.require(hosts, &facts, &plan)?;
-            apply_and_verify(&stages::begin_apply(hosts, &facts, &plan).await?).await?;
+            apply_and_verify(&Run { source, ..stages::begin_apply(hosts, &facts, &plan).await? }).await?;
             changes += plan.changes();
             if plan.changes() == 0 || blueprint.left_for_later(&facts).is_none() || pass == MAX_PASSES {
                 break;

@@ -44,6 +44,7 @@ pub(crate) async fn begin_apply<'a>(
         force,
         recreates,
         acceptance,
+        source: None,
         copy_progress: CopyProgress::default(),
         prepared: OnceCell::new(),
     })

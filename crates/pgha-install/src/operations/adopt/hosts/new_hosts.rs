@@ -6,8 +6,9 @@ use pgha_core::config::REWIND_USER;
 use pgha_core::wire::rest::{BackupBody, BackupState};
 use pgha_core::wire::site;
 
+use crate::engine::behavior::Place;
 use crate::engine::command::context::Context;
-use crate::engine::command::converge::{converge, converge_without_summary};
+use crate::engine::command::converge::{converge, converge_standby};
 use crate::engine::command::error::CommandError;
 use crate::engine::outcome::Outcome;
 use crate::engine::site::agents::{SiteAgents, SiteHosts};
@@ -25,19 +26,21 @@ use crate::output::event::{Event, Failure, refusal};
 /// Counts only while no agent reports the backup.
 const BACKUP: Schedule = Schedule::timeout(Duration::from_secs(60), Duration::from_secs(1));
 
+/// `source` is the source's primary, which only [`Job::Install`] needs.
 pub(super) async fn run(
     context: &Context,
     goal: Goal,
     job: Job,
+    source: Option<Place<'_>>,
     hosts: SiteHosts<'_>,
     reporter: &Reporter,
 ) -> Result<Outcome, CommandError> {
     // An earlier step may have saved secrets and certificates, so each run loads them again.
     match job {
-        Job::Install if goal == Goal::Cutover => {
-            Box::pin(converge_without_summary(context, &runs::blueprint(context)?)).await
+        Job::Install => {
+            Box::pin(converge_standby(context, &runs::blueprint(context)?, source, goal != Goal::Cutover)).await
         }
-        Job::Install | Job::Apply => Box::pin(converge(context, &runs::blueprint(context)?)).await,
+        Job::Apply => Box::pin(converge(context, &runs::blueprint(context)?)).await,
         Job::StartBackup | Job::AwaitBackup => {
             let failed = |it| CommandError::from_failure(Failure { step: "take a backup".to_owned(), ..it }, reporter);
             Box::pin(back_up(context, hosts, reporter)).await.map(|()| Outcome::Done(0)).map_err(failed)

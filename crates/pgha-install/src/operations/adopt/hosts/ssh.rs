@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use pgha_client::{Client, ClientError};
-use pgha_commands::adopt::{self, Action, Change, Inspect, SlotCopy, State};
+use pgha_commands::adopt::{self, Action, Activity, Change, Inspect, SlotCopy, State};
 use pgha_core::postgres::slot_files::SLOT_FILES;
 use pgha_core::wire::rest::HoldBody;
 use pgha_inventory::model::Cluster;
@@ -63,6 +63,15 @@ impl Ssh<'_> {
     /// The reachable servers of the source.
     fn sources(&self) -> Vec<(&Remote<'_>, &SourceHost)> {
         self.adoption.hosts.iter().filter_map(|it| Some((self.find(it.host.name.as_str()).ok()?.0, it))).collect()
+    }
+
+    async fn source_primary(&self) -> Option<Place<'_>> {
+        for (remote, entry) in self.sources() {
+            if self.inspect(&remote.name()).await.is_ok_and(|state| state.activity == Activity::Primary) {
+                return Some((remote, Manager::Source(entry)));
+            }
+        }
+        None
     }
 
     /// Any agent can hold or release the clients of all balancers. Without a pooler they are not held.
@@ -183,7 +192,8 @@ impl Sides for Ssh<'_> {
             let result = Box::pin(beside.run(job, &|dangers| context.confirm(dangers))).await;
             return Ok(result.err().unwrap_or(Outcome::Done(0)));
         }
-        Box::pin(new_hosts::run(context, self.goal, job, self.site, self.reporter)).await
+        let source = if job == Job::Install { Box::pin(self.source_primary()).await } else { None };
+        Box::pin(new_hosts::run(context, self.goal, job, source, self.site, self.reporter)).await
     }
 }
 
