@@ -11,7 +11,9 @@ use pgha_lab::upkeep;
 use pgha_lab::wait::until;
 use pgha_lab::workload::{Report, Settings, Workload};
 
+use crate::behavior::{self, CREATE_DICTIONARY, CREATE_FUNCTION, DROP_BOTH, LIBRARY, SYNONYM, USE_DICTIONARY};
 use crate::site::Site;
+use crate::sites::layout::query;
 
 /// The host that the inventory does not have yet.
 pub(crate) const SPARE: &str = "host5";
@@ -189,11 +191,23 @@ pub(crate) fn sick_members(site: &Site<'_>) -> Result<String> {
     Ok(format!("{old} replaced, {SPARE} removed"))
 }
 
+/// The new member gets a dictionary's file, and starts only once the lack of a library is accepted.
 pub(crate) fn replace_primary(site: &Site<'_>) -> Result<String> {
     let cluster = &site.cluster()?;
     let old = cluster.await_complete(WHOLE)?.primary;
-    let report = in_use(site, || replace(site, &old, SPARE, ADDRESS))?;
+    DATABASES.into_iter().try_for_each(|name| behavior::write_both(&cluster.host(name)?))?;
+    cluster.write(&format!("{CREATE_DICTIONARY}; {CREATE_FUNCTION}"))?;
+    let (spare, arguments) = (cluster.host(SPARE)?, [old.as_str(), SPARE, "--address", ADDRESS]);
+    let report = in_use(site, || {
+        behavior::require_refusal(&site.order("replace", &arguments)?)?;
+        ensure!(!spare.exec("systemctl is-active pgha-agent")?.success(), "the refused member runs");
+        behavior::require_acceptance(&site.order("replace", &[&arguments[..], &["--accept", LIBRARY]].concat())?)?;
+        require_replaced(site, &old, SPARE)
+    })?;
     ensure!(report.holds() && report.longest_gap < HANDOVER, "{report}");
+    let synonym = query(&cluster.balancer.at((spare.address(), 5432).into()), USE_DICTIONARY)?;
+    ensure!(synonym == SYNONYM, "the dictionary on {SPARE} returns {synonym}");
+    cluster.write(DROP_BOTH)?;
     cleared(cluster, &old)?;
     Ok(format!("gap {:.2} s, {} rows lost", report.longest_gap, report.lost))
 }
@@ -279,6 +293,10 @@ fn done(site: &Site<'_>, verb: &str, options: &[&str]) -> Result<()> {
 
 fn replace(site: &Site<'_>, old: &str, new: &str, address: &str) -> Result<()> {
     done(site, "replace", &[old, new, "--address", address])?;
+    require_replaced(site, old, new)
+}
+
+fn require_replaced(site: &Site<'_>, old: &str, new: &str) -> Result<()> {
     let text = fs::read_to_string(site.inventory())?;
     ensure!(text.contains(&format!("\"{new}\"")) && !text.contains(&format!("\"{old}\"")), "the inventory:\n{text}");
     let said = site.install(&site.inventory(), &["--plan", "--check"])?;

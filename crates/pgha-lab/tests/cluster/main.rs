@@ -9,6 +9,7 @@ mod adoption;
 mod applications;
 mod archive;
 mod bad_input;
+mod behavior;
 mod control_node;
 mod debian_upgrade;
 mod defaults;

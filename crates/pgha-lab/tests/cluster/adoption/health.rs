@@ -16,7 +16,11 @@ use crate::steps::run;
 const ROLE: &str = "SELECT pg_is_in_recovery(), pg_read_file('/proc/self/cgroup') LIKE '%pgha-postgres%'";
 pub(super) const SLOT: &str = "SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'cdc'";
 /// What no step of an adoption may change.
-const CONTENTS: &str = r"\connect shop
+const CONTENTS: &str = r"CREATE TEMPORARY TABLE output (line text);
+    COPY output FROM PROGRAM 'echo region $SHOP_REGION';
+    TABLE output;
+    \connect shop
+    SELECT ts_lexize('shop', 'pgsql');
     SELECT system_identifier FROM pg_control_system();
     SELECT r FROM pg_authid r WHERE rolname !~ '^pg(ha)?_' ORDER BY oid;
     SELECT datname, datdba FROM pg_database ORDER BY oid;
@@ -148,7 +152,12 @@ pub(super) fn get(scene: &Scene<'_>, host: &str, path: &str) -> Result<Value> {
 }
 
 pub(super) fn save_contents(scene: &Scene<'_>, leader: &str) -> Result<()> {
-    Ok(fs::write(scene.controller.file(ORIGINAL), scene.sql(leader, CONTENTS)?)?)
+    let contents = scene.sql(leader, CONTENTS)?;
+    ensure!(
+        scene.case.dcs.is_some() || contents.contains("region eu west"),
+        "the source lacks its variable:\n{contents}"
+    );
+    Ok(fs::write(scene.controller.file(ORIGINAL), contents)?)
 }
 
 /// Roles, settings and data are the original ones, and the old passwords work on each port.

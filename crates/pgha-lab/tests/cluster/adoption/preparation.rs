@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use pgha_lab::release;
 use toml::{Table, Value};
 
-use super::case::Scene;
+use super::case::{DEBIAN, Scene};
 use super::clients::{Clients, Errors};
 use super::health::{SLOT, Side, await_both, await_side, check_contents, get, primary, same};
 use super::inventory::{self, INVENTORY};
@@ -75,11 +75,25 @@ pub(crate) fn adopt(scene: &Scene<'_>) -> Result<String> {
         let is_advanced = format!("{SLOT} AND confirmed_flush_lsn > '{end}'");
         scene.case.sources.iter().try_for_each(|host| await_result(&scene.direct(host)?, &is_advanced, "1"))?;
     }
-    run(scene.controller, &format!("adopt {INVENTORY} --yes"))?;
+    let output = run(scene.controller, &format!("adopt {INVENTORY} --yes"))?;
+    ensure!(output.contains("verified: no difference in behavior"), "an ordinary source has differences:\n{output}");
+    if scene.case == DEBIAN {
+        stop_for_a_difference(scene, leader)?;
+    }
     await_both(scene, Side::Source)?;
     ensure!(scene.sql(leader, STARTED)? == started, "the source was restarted");
     check_contents(scene)?;
     Ok(format!("write gap {:.2?}; {}", clients.lap()?, clients.finish()?))
+}
+
+/// The new hosts do not get what `ALTER SYSTEM` sets after their clone.
+fn stop_for_a_difference(scene: &Scene<'_>, leader: &str) -> Result<()> {
+    const ACCEPT: &str = "--accept parameter:lock_timeout";
+    scene.sql(leader, "ALTER SYSTEM SET lock_timeout = '1h'; SELECT pg_reload_conf();")?;
+    refused(scene.controller, &Side::Pgha.command(), ACCEPT)?;
+    let plan = run(scene.controller, &format!("adopt {INVENTORY} --cutover --plan {ACCEPT}"))?;
+    ensure!(plan.contains("1 difference in behavior accepted") && !plan.contains("would stop"), "{plan}");
+    scene.sql(leader, "ALTER SYSTEM RESET lock_timeout; SELECT pg_reload_conf();").map(drop)
 }
 
 /// The same side serves afterwards. On kept hosts, this rolls out new binaries.

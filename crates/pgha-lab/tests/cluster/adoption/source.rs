@@ -11,6 +11,7 @@ use pgha_lab::release::{self, Debian};
 use super::case::Scene;
 use super::health::{Side, await_side, get, save_contents};
 use super::slot;
+use crate::behavior::write_synonyms;
 use crate::sites::health::wait;
 
 /// pgbench's scale for 200 MB.
@@ -32,6 +33,7 @@ const DEBIAN: &str = r#"set -e; pg_createcluster @VERSION@ main; cd /etc/postgre
     pg_conftool set shared_preload_libraries pgaudit
     echo "temp_buffers = '9MB'" > conf.d/tuning.conf
     sed -i -e '1i host postgres postgres 127.0.0.1/32 trust' -e '1i host postgres reports all reject' pg_hba.conf
+    echo "SHOP_REGION = 'eu west'" >> environment
     echo 'host all all 10.77.0.0/24 md5' >> pg_hba.conf
     echo 'host replication replicator 10.77.0.0/24 md5' >> pg_hba.conf
     systemctl daemon-reload"#;
@@ -145,6 +147,9 @@ fn start_patroni(host: &Host, dcs: &Host) -> Result<()> {
 }
 
 fn fill_database(scene: &Scene<'_>, primary: &str) -> Result<()> {
+    for name in scene.case.sources {
+        write_synonyms(&scene.host(name)?, &release::current().bin_dir())?;
+    }
     scene.sql(primary, include_str!("fixtures/shop.sql"))?;
     resize(scene, primary, SCALE)
 }

@@ -9,6 +9,8 @@ use crate::site::Site;
 use crate::sites::layout::query;
 use crate::steps::{refused, run};
 
+const ACCEPT: &str = "--accept parameter:lock_timeout";
+
 /// What creates the obstacle, the name in the refusal, and what removes it. `pg_upgrade --check` misses the view.
 const OBSTACLES: [[&str; 3]; 3] = [
     [
@@ -39,14 +41,19 @@ pub(crate) fn unconvertible(site: &Site<'_>) -> Result<String> {
     let before = started()?;
     refused(site, "lab.toml --yes", "--major")?;
     run(site, &UPGRADE.replace("--yes", "--plan"))?;
+    // `pg_upgrade` would drop this setting. The obstacles are found only once that is accepted.
+    query(&server, "ALTER ROLE ALL SET lock_timeout = '1h'")?;
+    refused(site, UPGRADE, ACCEPT)?;
     for [create, name, remove] in OBSTACLES {
         query(&server, create)?;
-        let refusal = refused(site, UPGRADE, name);
+        let refusal = refused(site, &format!("{UPGRADE} {ACCEPT}"), name);
         query(&server, remove)?;
         refusal?;
     }
     refused(site, &format!("{UPGRADE} --rehearse --database app --query SELECT(no_such_column)"), "no_such_column")?;
-    run(site, &format!("{UPGRADE} --rehearse"))?;
+    let rehearsal = run(site, &format!("{UPGRADE} --rehearse"))?;
+    query(&server, "ALTER ROLE ALL RESET lock_timeout")?;
+    ensure!(rehearsal.contains("1 difference in behavior would stop"), "not listed alone:\n{rehearsal}");
     ensure!(started()? == before, "the primary was restarted");
     Ok(format!("write gap {:.2?}; {}", clients.lap()?, clients.finish(false)?))
 }

@@ -4,6 +4,7 @@ use anyhow::{Context as _, Result, ensure};
 use pgha_lab::cluster::{BALANCER, DATABASES};
 use pgha_lab::sql::Server;
 
+use crate::behavior::{CREATE_DICTIONARY, SYNONYM, USE_DICTIONARY, write_synonyms};
 use crate::site::{Site, feed};
 use crate::sites::health::{await_result, wait};
 use crate::sites::layout::query;
@@ -25,6 +26,10 @@ pub(crate) fn install(site: &Site<'_>) -> Result<String> {
     )?;
     site.converge()?;
     on_primary(site, "psql --set=ON_ERROR_STOP=1", include_str!("shop.sql"))?;
+    for name in DATABASES {
+        write_synonyms(&site.lab.host(name)?, &format!("/usr/lib/postgresql/{OLD}/bin"))?;
+    }
+    on_primary(site, "psql --set=ON_ERROR_STOP=1 app", CREATE_DICTIONARY)?;
     resize(site, SCALE)
 }
 
@@ -82,6 +87,7 @@ pub(super) fn begin_at_old(site: &Site<'_>) -> Result<()> {
 pub(super) fn check_contents(site: &Site<'_>) -> Result<()> {
     let server = superuser(site, BALANCER)?;
     await_result(&server, "SELECT convert_from(lo_get(4242), 'UTF8')", "a large object")?;
+    await_result(&server, USE_DICTIONARY, SYNONYM)?;
     let reader = Server { user: "reader".to_owned(), password: "secret".to_owned(), ..server };
     let intact = "SELECT count(*) FROM customers WHERE notes = repeat(md5(id::text), id % 200);
         SELECT id FROM customers WHERE name LIKE '%' || md5('7') || '%'";

@@ -17,6 +17,7 @@ use super::consumer::{self, Consumer};
 use super::health::{Roles, await_healthy, await_primary_at, wait};
 use super::install::{ports_and_status, second_runs};
 use super::layout::{Layout, Sites};
+use crate::behavior::{self, CREATE_DICTIONARY, CREATE_FUNCTION, DROP_BOTH, LIBRARY, SYNONYM, USE_DICTIONARY};
 use crate::sections::print;
 
 /// `PGHA_SWITCHOVERS` overrides it for a measurement.
@@ -24,13 +25,24 @@ const SWITCHOVERS: usize = 2;
 /// Switchovers within the primary site, for comparison.
 const LOCAL: usize = 3;
 
-/// `--plan` and a switchover to the primary site do nothing. After a real one, the sites work in their new roles.
+/// `--plan` and a switchover to the primary site do nothing. A real one carries a dictionary's file over, and stops for a
+/// missing library until that is accepted. Afterwards the sites work in their new roles.
 pub(crate) fn reversed(sites: &Sites<'_>) -> Result<String> {
     let (primary, standby) = await_healthy(sites)?;
     let plan = sites.run("site switchover", standby.site.name, &["--plan"])?;
     ensure!(await_healthy(sites)? == (primary, standby), "--plan has moved a leader:\n{plan}");
     ensure!(switch(sites, primary.site)? == (primary, standby), "a switchover to the primary site has moved a leader");
-    switch(sites, standby.site)?;
+    behavior::write_both(&sites.host(primary.leader)?)?;
+    sites.sql(primary.leader, &format!("{CREATE_DICTIONARY}; {CREATE_FUNCTION}"))?;
+    let attempt = |options: &[&str]| sites.try_run("site switchover", standby.site.name, options);
+    behavior::require_refusal(&attempt(&["--yes"])?)?;
+    ensure!(await_healthy(sites)? == (primary, standby), "a refused switchover has moved a leader");
+    behavior::require_acceptance(&attempt(&["--yes", "--accept", LIBRARY])?)?;
+    let (promoted, _) = await_primary_at(sites, standby.site)?;
+    for member in standby.site.members {
+        ensure!(sites.sql(member, USE_DICTIONARY)? == SYNONYM, "the dictionary on {member} has no synonym");
+    }
+    sites.sql(promoted.leader, DROP_BOTH)?;
     Ok(format!("{}; {}", second_runs(sites)?, ports_and_status(sites)?))
 }
 
