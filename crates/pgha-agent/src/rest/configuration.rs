@@ -14,7 +14,7 @@ use serde_json::{Map, Value};
 use tokio::sync::oneshot;
 
 use super::api::{Answer, Api, Now, Refusal, json};
-use super::requests::{file, write};
+use super::requests::{file, snapshot_when, write};
 use crate::ha_loop::{Command, StatusSnapshot};
 
 /// The files of the configuration are read within this, unless their disk hangs.
@@ -34,12 +34,21 @@ pub(super) async fn reload(State(api): State<Api>) -> Answer {
     }
 }
 
-/// Merges the body into the settings; `null` removes one.
-pub(super) async fn patch(State(api): State<Api>, Now(published): Now, body: Bytes) -> Answer {
+/// Merges the body into the settings; `null` removes one. If another write comes first, it is merged into that one's result.
+pub(super) async fn patch(State(api): State<Api>, Now(mut published): Now, body: Bytes) -> Answer {
     let patch = object(&body)?;
-    let config = published.documents.config.as_ref();
-    let config = config.ok_or_else(|| Refusal::unavailable("the cluster has no settings yet"))?;
-    save(&api, &published, &config.patched(&patch)).await
+    loop {
+        let (config, seen) = (published.documents.config.as_ref(), published.documents.config.version);
+        let config = config.ok_or_else(|| Refusal::unavailable("the cluster has no settings yet"))?;
+        let saved = save(&api, &published, &config.patched(&patch)).await;
+        if !matches!(saved, Err(Refusal(StatusCode::CONFLICT, _))) {
+            return saved;
+        }
+        published = snapshot_when(&api, |now| now.documents.config.version != seen).await;
+        if published.documents.config.version == seen {
+            return saved;
+        }
+    }
 }
 
 /// Replaces all settings.

@@ -120,6 +120,13 @@ async fn a_typing_error_is_refused_by_name_and_a_unit_is_taken() {
     let before = world.member(&primary).authorized().config().await.unwrap();
     assert!(before.settings().parameters.is_empty(), "{before:?}");
 
+    // Simultaneous patches of one agent all take effect.
+    let agent = world.member(&primary).authorized();
+    let patches = ["at.one", "at.two", "at.three"].map(|name| json!({"postgresql": {"parameters": {name: 1}}}));
+    let requests = patches.iter().map(|patch| agent.patch_config(patch.as_object().unwrap()));
+    futures_util::future::try_join_all(requests).await.unwrap();
+    assert_eq!(agent.config().await.unwrap().settings().parameters.len(), patches.len());
+
     let patch = json!({"member_slots_ttl": "30min", "slots": {"backup": null},
         "postgresql": {"parameters": {"work_mem": "0.5GB", "synchronous_commit": "local", "other.thing": 1}}});
     let patched = world.member(&primary).authorized().patch_config(patch.as_object().unwrap()).await.unwrap();
