@@ -257,16 +257,12 @@ async fn no_statistics_prolong_the_outage() {
     let record = it.begin(UpgradePhase::Released).await;
     assert_eq!(record.why, None, "{}", it.world.logs());
     it.world.await_primary(&[], SOON).await;
-    // The smallest sample gives two bounds.
+    // The smallest sample gives two bounds. A parent's column with a raised target needs `ANALYZE ONLY`.
     let bounds = "SELECT string_agg(concat_ws(' ', tablename, attname, array_length(histogram_bounds, 1)), ', '
         ORDER BY tablename, attname) FROM pg_stats WHERE schemaname = 'public'";
-    await_answer(
-        &mut it.world,
-        &primary,
-        bounds,
-        "parent plain 2, part Odd; one 2, part plain 2, single a 2, single b 2",
-    )
-    .await;
+    let with_only = if it.plan.to.version.keeps_statistics() { "parent Odd; one 2, " } else { "" };
+    let expected = format!("{with_only}parent plain 2, part Odd; one 2, part plain 2, single a 2, single b 2");
+    await_answer(&mut it.world, &primary, bounds, &expected).await;
     let targets = "SELECT string_agg(coalesce(target, -1)::text, ' ' ORDER BY name) FROM (
         SELECT attrelid::regclass::text::name, attstattarget FROM pg_attribute WHERE attname = 'Odd; one'
         UNION ALL SELECT stxname, stxstattarget FROM pg_statistic_ext) AS targets(name, target)";

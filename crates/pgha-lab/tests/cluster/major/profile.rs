@@ -17,7 +17,7 @@ const PHASES: [(&str, &str); 11] = [
     ("commit", "code=\"switching_version\""),
     ("agent's restart", "pgha-agent started"),
     ("primary's start", "job=starting PostgreSQL"),
-    ("standby's start", "job=starting PostgreSQL"),
+    ("standby's start", "code=\"changing_sync_names\""),
     ("synchronous standby", "code=\"adding_sync_standby\""),
     ("release", "code=\"admitting_clients\""),
 ];
