@@ -17,6 +17,9 @@ const REVISED: [&str; 5] = [
 /// The fact that only collations have: the version of their library.
 pub const VERSION: &str = "version";
 
+/// The fact of a connection that names the old server by an address of its host.
+pub const OWN_ADDRESS: &str = "connection to its own server: it names the old host";
+
 /// The old side, to which each new host is compared.
 pub struct Comparison {
     /// Those of all objects.
@@ -25,6 +28,8 @@ pub struct Comparison {
     pub old: Answers,
     /// The new side has a later major version.
     pub is_upgrade: bool,
+    /// The old host stays in the same cluster.
+    pub keeps_old_host: bool,
     /// Another version of glibc or ICU is checked elsewhere, or declared not to matter.
     pub allows_other_collation_versions: bool,
 }
@@ -86,7 +91,11 @@ impl Comparison {
         if self.allows_other_collation_versions && old.get(VERSION) != new.get(VERSION) {
             return None;
         }
-        let is_exempt = |name: &str| name == VERSION || self.is_upgrade && REVISED.contains(&name);
+        let is_exempt = |name: &str| match name {
+            VERSION => true,
+            OWN_ADDRESS => self.keeps_old_host,
+            _ => self.is_upgrade && REVISED.contains(&name),
+        };
         let (name, _) = old.iter().find(|(name, value)| !is_exempt(name) && new.get(*name) != Some(*value))?;
         Some(if new.contains_key(name) { format!("has another {name}") } else { format!("lacks the {name}") })
     }
@@ -137,6 +146,7 @@ mod tests {
             questions: vec![Question { kind, subject: "x".to_owned(), probe: probe.clone() }],
             old: [(probe.clone(), old)].into(),
             is_upgrade: flags.0,
+            keeps_old_host: false,
             allows_other_collation_versions: flags.1,
         };
         let new = comparison.probes().into_iter().zip([new]).collect();

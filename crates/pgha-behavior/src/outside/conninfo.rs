@@ -46,6 +46,11 @@ fn uri(text: &str) -> Options {
     all.filter(|(_, value)| !value.is_empty()).map(|(name, value)| (decode(name), decode(value))).collect()
 }
 
+/// The names in the text of a service file.
+pub fn services(file: &str) -> impl Iterator<Item = &str> {
+    file.lines().filter_map(|line| Some(line.trim().strip_prefix('[')?.split_once(']')?.0))
+}
+
 /// The options of a service in the text of a service file.
 pub fn service(file: &str, name: &str) -> Option<Options> {
     let (mut lines, header) = (file.lines().map(str::trim), format!("[{name}]"));

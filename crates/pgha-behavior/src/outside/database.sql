@@ -14,11 +14,13 @@ WITH RECURSIVE functions AS (
     SELECT oid FROM pg_ts_config
     WHERE oid >= 16384 OR cfgname = split_part(current_setting('default_text_search_config'), '.', -1)
     UNION SELECT refobjid FROM pg_depend WHERE refclassid = 'pg_ts_config'::regclass AND objid >= 16384
+    UNION SELECT oid FROM pg_ts_config WHERE cfgname IN (
+        SELECT word[1] FROM functions, regexp_matches(prosrc, $$to_ts\w+\s*\(\s*'(?:\w+\.)?(\w+)'$$, 'gi') AS word)
 ), chains (root, depth, oid) AS (
     -- The dictionaries in use, and those that they name, as a thesaurus does. A built-in one may have other stop words.
     SELECT oid, 0, oid FROM pg_ts_dict
     WHERE oid >= 16384 OR oid IN (SELECT mapdict FROM pg_ts_config_map WHERE mapcfg IN (SELECT oid FROM configurations))
-        OR dictinitoption !~ $$^language = '(\w+)'(, stopwords = '\1')?$$
+        OR substring(dictinitoption FROM $$stopwords = '(\w+)$$) || '_stem' <> dictname
     UNION ALL
     SELECT root, depth + 1, (SELECT sub.oid FROM pg_ts_dict AS sub JOIN pg_namespace AS n ON n.oid = sub.dictnamespace
         WHERE path IN (ARRAY[sub.dictname::text], ARRAY[nspname::text, sub.dictname::text]) ORDER BY 1 LIMIT 1)
@@ -45,7 +47,8 @@ WITH RECURSIVE functions AS (
         j ->> 'collicurules' AS rules
     FROM pg_collation AS c, to_jsonb(c) AS j
     WHERE (oid >= 16384 AND collnamespace <> 'pg_catalog'::regnamespace
-            OR oid IN (SELECT refobjid FROM pg_depend WHERE refclassid = 'pg_collation'::regclass))
+            OR oid IN (SELECT refobjid FROM pg_depend WHERE refclassid = 'pg_collation'::regclass)
+            OR collname IN (SELECT word[1] FROM functions, regexp_matches(prosrc, 'collate\s+(?:\w+\.)?"([^"]+)"', 'gi') AS word))
         AND (collprovider = 'i' OR collprovider = 'c' AND NOT ARRAY[collcollate, collctype]::text[] <@ '{C,POSIX}')
 ), trees (tree) AS (
     SELECT adbin::text FROM pg_attrdef UNION ALL SELECT conbin::text FROM pg_constraint
@@ -55,11 +58,12 @@ WITH RECURSIVE functions AS (
 ), literals (text) AS (
     -- Those near a conversion of time. Deparsing an expression would lock its table, so this decodes the bytes of its constants.
     SELECT (SELECT string_agg(chr(byte::int), '' ORDER BY n) FROM string_to_table(bytes[1], ' ') WITH ORDINALITY AS b (byte, n))
-    FROM trees, regexp_matches(tree, ':consttype 25 [^[}]*\[ (?:\S+ ){4}([1-9]\d*(?: [1-9]\d*)*) \]', 'g') AS bytes
+    FROM trees, regexp_matches(tree, ':consttype (?:25|1043) [^[}]*\[ (?:\S+ ){4}([1-9]\d*(?: [1-9]\d*)*) \]', 'g') AS bytes
     WHERE tree ~ (SELECT ':funcid (' || string_agg(oid::text, '|') || ') ' FROM pg_proc
         WHERE proname IN ('timezone', 'make_timestamptz') OR proname LIKE 'date\_%' AND pronargs = 3)
     UNION
-    SELECT literal[1] FROM functions, regexp_matches(prosrc, $$'([\w/+-]+)(?=')$$, 'g') AS literal WHERE prosrc ~* 'time\s*zone'
+    SELECT literal[1] FROM functions, regexp_matches(prosrc, $$[' ]([\w/+-]+)(?=')$$, 'g') AS literal
+    WHERE prosrc ~* 'time\s*zone|timestamptz'
     UNION
     SELECT option_value FROM functions, pg_options_to_table(proconfig) WHERE option_name ILIKE 'timezone'
 ), servers AS (
@@ -67,9 +71,11 @@ WITH RECURSIVE functions AS (
         fdwvalidator::regproc::text ~ '(postgres|postgresql|dblink)_fdw_validator$' AS is_libpq,
         (SELECT coalesce(jsonb_object_agg(option_name, option_value), '{}')
             FROM pg_options_to_table(fdwoptions || srvoptions || umoptions)) AS options,
-        m.oid IS NOT NULL AND row_number() OVER (PARTITION BY s.oid ORDER BY m.oid) <= 10 AS logs_in
+        m.oid IS NOT NULL AND row_number() OVER (PARTITION BY s.oid ORDER BY m.oid) <= 10 AS logs_in,
+        -- Any user may set the files in a mapping of another wrapper.
+        rolsuper AND (fdwname = 'postgres_fdw' OR coalesce(umoptions::text, '') !~ 'ssl') AS is_trusted
     FROM pg_foreign_server AS s JOIN pg_foreign_data_wrapper AS w ON w.oid = srvfdw
-        LEFT JOIN pg_user_mapping AS m ON umserver = s.oid
+        JOIN pg_roles AS r ON r.oid = srvowner LEFT JOIN pg_user_mapping AS m ON umserver = s.oid
 ), scripts (kind, subject, script) AS (
     SELECT 'library', regexp_replace(probin, '^\$libdir/|\.so$', '', 'g'), format('LOAD %L; DO %L', probin, format($$
         DECLARE symbol text;
@@ -80,7 +86,9 @@ WITH RECURSIVE functions AS (
     FROM functions WHERE lanname = 'c' GROUP BY probin
     UNION
     SELECT 'extension', extname, format('DO %L', format($$BEGIN PERFORM FROM pg_available_extensions WHERE name = %L;
-        IF NOT FOUND THEN RAISE undefined_file USING MESSAGE = 'it has no control file'; END IF; END$$, extname))
+        IF NOT FOUND THEN RAISE undefined_file USING MESSAGE = 'it has no control file'; END IF;
+        INSERT INTO facts SELECT 'version ' || %2$L, '' FROM pg_available_extensions WHERE name = %1$L
+            AND (default_version = %2$L OR %2$L IN (SELECT source FROM pg_extension_update_paths(%1$L))); END$$, extname, extversion))
     FROM pg_extension WHERE oid >= 16384
     UNION
     SELECT 'module', language || '.' || name, format('CREATE EXTENSION %I; DO %L LANGUAGE %1$I', language, statement) FROM modules
@@ -104,16 +112,16 @@ WITH RECURSIVE functions AS (
     SELECT 'timezone', name, jsonb_build_object('timezone', name) FROM pg_timezone_names
     WHERE EXISTS (SELECT FROM literals) AND lower(name) IN (SELECT lower(text) FROM literals)
     UNION
-    SELECT 'foreign_server', subject, CASE
-        WHEN is_libpq THEN jsonb_build_object('connection', jsonb_build_object('options', options, 'is_used', logs_in))
-        ELSE jsonb_build_object('foreign', options) END
+    SELECT 'foreign_server', subject, jsonb_build_object(CASE WHEN is_libpq THEN 'connection' ELSE 'foreign' END,
+        jsonb_build_object('options', options, 'is_used', logs_in, 'is_trusted', is_trusted))
     FROM servers
     UNION
     -- Its connection strings are not in the catalogs.
-    SELECT 'extension', extname, '{"connection": {"options": {}, "is_used": false}}' FROM pg_extension WHERE extname = 'dblink'
+    SELECT 'extension', extname, '{"connection": {"options": {}, "is_used": false, "is_trusted": true}}'
+    FROM pg_extension WHERE extname = 'dblink'
     UNION
     SELECT 'foreign_table', concat_ws('.', current_database(), nspname, relname),
-        jsonb_build_object('foreign', jsonb_build_object(option_name, option_value))
+        jsonb_build_object('foreign', jsonb_build_object('options', jsonb_build_object(option_name, option_value), 'is_trusted', false))
     FROM pg_foreign_table JOIN pg_class AS c ON c.oid = ftrelid JOIN pg_namespace AS n ON n.oid = relnamespace,
         pg_options_to_table(ftoptions)
     WHERE option_name = 'program' OR option_value LIKE '/%'

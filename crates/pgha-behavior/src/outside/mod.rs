@@ -8,6 +8,6 @@ pub mod conninfo;
 mod question;
 mod reference;
 
-pub use compare::{Comparison, VERSION};
+pub use compare::{Comparison, OWN_ADDRESS, VERSION};
 pub use question::{Answer, Answers, Facts, Kind, Options, Place, Probe, Question, Refusal};
 pub use reference::{DATABASE_SQL, Reference, SERVER_SQL, Target, fingerprint};

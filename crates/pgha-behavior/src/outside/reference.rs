@@ -41,6 +41,8 @@ pub enum Target {
         options: Options,
         /// Otherwise, only its files matter.
         is_used: bool,
+        /// A superuser has chosen the options.
+        is_trusted: bool,
     },
     /// The same as a connection string.
     Conninfo {
@@ -48,9 +50,24 @@ pub enum Target {
         text: String,
         /// Otherwise, only its files matter.
         is_used: bool,
+        /// A superuser has chosen the options.
+        is_trusted: bool,
     },
     /// The options of a foreign table, or of a foreign server that libpq does not connect to.
-    Foreign(Options),
+    Foreign {
+        /// All of them.
+        options: Options,
+        /// A superuser has chosen them.
+        is_trusted: bool,
+    },
+}
+
+impl Reference {
+    /// Rows and clients name time zones too. The old names, which some distributions package separately, are those that go missing.
+    pub fn legacy_time_zones() -> Self {
+        let script = "SET timezone = 'US/Eastern'; SET timezone = 'Asia/Calcutta'".to_owned();
+        Self { kind: Kind::Timezone, subject: "legacy".to_owned(), target: Target::Probe(Probe::Script(script)) }
+    }
 }
 
 /// A query with one row: digests of how a collation sorts (`order`) and maps the case (`case`) of a fixed set of strings.

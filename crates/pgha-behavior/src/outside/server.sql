@@ -62,7 +62,8 @@ WITH settings (name, value) AS (
     FROM databases WHERE datlocprovider = 'i'
     UNION
     SELECT 'subscription', datname || '.' || subname, jsonb_build_object('conninfo',
-        jsonb_build_object('text', subconninfo, 'is_used', subenabled))
-    FROM pg_subscription JOIN pg_database AS d ON d.oid = subdbid WHERE subconninfo IS NOT NULL
+        jsonb_build_object('text', subconninfo, 'is_used', subenabled, 'is_trusted', rolsuper))
+    FROM pg_subscription JOIN pg_database AS d ON d.oid = subdbid JOIN pg_roles AS r ON r.oid = subowner
+    WHERE subconninfo IS NOT NULL
 )
 SELECT to_json(found) FROM found;

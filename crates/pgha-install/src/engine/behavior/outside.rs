@@ -11,6 +11,7 @@ use pgha_commands::behavior::outside::{Ask, Carry, Derive, Fetch, Side};
 use super::environment;
 use super::sides::{Kind, Manager, Move, New, STEP};
 use crate::host::remote::Remote;
+use crate::host::sql::Psql;
 use crate::output::event::{Event, Failure};
 
 /// A host prints nothing until it has all answers.
@@ -20,7 +21,14 @@ pub(super) async fn differences(it: &Move<'_>) -> Result<Vec<Difference>, Failur
     let (old, psql) = (&it.old, it.old.psql().confidential().set("jit", "off"));
     let mut references: Vec<Reference> = psql.rows(old.remote, STEP, SERVER_SQL).await?;
     references.extend(psql.each_database().rows::<Reference>(old.remote, STEP, DATABASE_SQL).await?);
+    // The source has served without them.
+    references.extend((it.kind != Kind::Return).then(Reference::legacy_time_zones));
     let is_upgrade = it.kind == Kind::MajorUpgrade;
+    for new in it.new.iter().filter(|new| is_upgrade && new.remote.host.name != old.remote.host.name) {
+        // A standby may preload libraries of its own.
+        let psql = Psql::on_port(old.server.port).confidential();
+        references.extend(psql.rows::<Reference>(new.remote, STEP, SERVER_SQL).await?);
+    }
     // An upgrade rebuilds the indexes whose collation has changed.
     references.retain(|it| !(is_upgrade && matches!(it.target, Target::Collation(_))));
     let side = side(old.manager, &old.server.bin_dir, environment::of_old(it).await?);
@@ -32,6 +40,8 @@ pub(super) async fn differences(it: &Move<'_>) -> Result<Vec<Difference>, Failur
         questions,
         old: ask(old.remote, &side, probes.into_iter().collect()).await?,
         is_upgrade,
+        keeps_old_host: it.kind == Kind::NewMember
+            || it.new.iter().any(|new| new.remote.host.name == old.remote.host.name),
         // A site switchover then checks the indexes.
         allows_other_collation_versions: it.kind == Kind::SiteSwitchover || it.new.iter().any(is_mixed),
     };

@@ -1,6 +1,6 @@
 //! Turns the old server's references into questions, by looking at the files behind them.
 
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path};
 
 use pgha_behavior::outside::{Options, Place, Probe, Question, Reference, Target, VERSION, conninfo, fingerprint};
 use pgha_commands::Failure;
@@ -31,7 +31,9 @@ pub(crate) fn derive(Derive { side, data_dir, references }: &Derive) -> Result<V
         let (installation, mut questions) = (Installation::of(side)?, Vec::new());
         let is_outside = |probe: &Probe| match probe {
             Probe::File(Place::Absolute(path)) | Probe::Readable(path) => {
-                path.is_absolute() && !path.starts_with(data_dir)
+                path.is_absolute()
+                    && !path.starts_with(data_dir)
+                    && path.components().all(|it| it != Component::ParentDir)
             }
             _ => true,
         };
@@ -62,9 +64,11 @@ fn probes(installation: &Installation, target: &Target) -> Result<Vec<Probe>, Fa
             names.map(|name| Probe::File(Place::Share(format!("tsearch_data/{name}")))).collect()
         }
         Target::Abbreviations(name) => abbreviations(installation, name, 0),
-        Target::Connection { options, is_used } => connection(installation, options, *is_used),
-        Target::Conninfo { text, is_used } => connection(installation, &conninfo::parse(text), *is_used),
-        Target::Foreign(options) => foreign(options),
+        Target::Connection { options, is_used, is_trusted } => connection(installation, options, *is_used, *is_trusted),
+        Target::Conninfo { text, is_used, is_trusted } => {
+            connection(installation, &conninfo::parse(text), *is_used, *is_trusted)
+        }
+        Target::Foreign { options, is_trusted } => foreign(options, *is_trusted),
     })
 }
 
@@ -82,25 +86,37 @@ fn abbreviations(installation: &Installation, name: &str, depth: u8) -> Vec<Prob
     included.flat_map(|name| abbreviations(installation, name, depth + 1)).chain([Probe::File(place)]).collect()
 }
 
-fn connection(installation: &Installation, options: &Options, is_used: bool) -> Vec<Probe> {
+fn connection(installation: &Installation, options: &Options, is_used: bool, is_trusted: bool) -> Vec<Probe> {
     let (all, mut probes) = (installation.resolve(options), Vec::new());
     // Without any option, it stands for connections that are only known when they are made.
-    if all.contains_key("service") || all.is_empty() {
-        probes.push(Probe::File(Place::Services));
+    if all.is_empty() {
+        for text in installation.service_files().iter().filter_map(|file| files::read_text(file).ok()) {
+            probes.extend(conninfo::services(&text).map(|name| Probe::Service(name.to_owned())));
+        }
     }
     probes.extend(all.get("service").cloned().map(Probe::Service));
+    if !probes.is_empty() {
+        probes.push(Probe::File(Place::Services));
+    }
     for (option, variable, default) in CREDENTIALS {
         if option != "passfile" || !all.contains_key("password") {
             let path = all.get(option).or_else(|| installation.environment.get(variable));
-            probes.push(Probe::File(path.map_or_else(|| Place::Home(default.into()), |it| Place::Absolute(it.into()))));
+            probes.push(path.map_or_else(|| Probe::File(Place::Home(default.into())), |it| credential(it, is_trusted)));
         }
     }
-    probes.extend(is_used.then(|| Probe::Login(options.clone())));
+    // As in PostgreSQL, only a superuser may have the server's own passwords sent to a host.
+    let has_password = options.get("password").is_some_and(|it| !it.trim().is_empty() && !it.contains('\n'));
+    probes.extend((is_used && (is_trusted || has_password)).then(|| Probe::Login(options.clone())));
     probes
 }
 
+/// Only a superuser may choose which files are created on the new hosts.
+fn credential(path: &str, is_trusted: bool) -> Probe {
+    if is_trusted { Probe::File(Place::Absolute(path.into())) } else { Probe::Readable(path.into()) }
+}
+
 /// Each wrapper has its own options, so this goes by what they look like.
-fn foreign(options: &Options) -> Vec<Probe> {
+fn foreign(options: &Options, is_trusted: bool) -> Vec<Probe> {
     let mut probes = Vec::new();
     for (name, value) in options {
         if name == "program" {
@@ -109,7 +125,10 @@ fn foreign(options: &Options) -> Vec<Probe> {
             let words = value.split(|it: char| it.is_whitespace() || "|;&()<\"'".contains(it));
             probes.extend(words.map(|word| Probe::Readable(word.into())));
         } else if name.contains("ssl") {
-            probes.push(Probe::File(Place::Absolute(PathBuf::from(value))));
+            probes.push(credential(value, is_trusted));
+        } else if let Some((_, url)) = value.split_once("//").filter(|_| !name.contains("pass")) {
+            let server = url.split(['/', ';', '?']).next().and_then(|it| it.rsplit('@').next()?.rsplit_once(':'));
+            probes.extend(server.and_then(|(host, port)| Some(Probe::Tcp(host.to_owned(), port.parse().ok()?))));
         } else if Path::new(value).is_absolute() && !name.contains("pass") {
             probes.push(Probe::Readable(value.into()));
         }

@@ -1,10 +1,10 @@
 //! Logs in to another PostgreSQL as the server would, with its libpq and its files.
 
 use std::io::Write as _;
-use std::net::IpAddr;
+use std::net::{ToSocketAddrs as _, UdpSocket};
 use std::path::Path;
 
-use pgha_behavior::outside::{Answer, Facts, Options, Refusal};
+use pgha_behavior::outside::{Answer, Facts, OWN_ADDRESS, Options, Refusal};
 use pgha_commands::Failure;
 
 use super::installation::Installation;
@@ -18,7 +18,8 @@ const LOGIN: [&str; 11] =
 /// `directory` is private.
 pub(super) fn log_in(installation: &Installation, directory: &Path, options: &Options) -> Result<Answer, Failure> {
     let all = installation.resolve(options);
-    if is_own_server(installation, &all) {
+    let host = host_with_own_port(installation, &all);
+    if host.is_some_and(is_loopback) {
         // It may not run yet, and who may log in to it is compared anyway.
         return Ok(Ok(Facts::from([("connection to its own server".to_owned(), String::new())])));
     }
@@ -35,18 +36,39 @@ pub(super) fn log_in(installation: &Installation, directory: &Path, options: &Op
     psql.args(["-Xw", "service=probe application_name=pgha-install"]).env("PGSERVICEFILE", file.path());
     let output = program::output(&mut psql, &[])?;
     if output.status.success() {
-        return Ok(Ok(Facts::new()));
+        let own = host.filter(|host| is_own_address(host)).map(|_| (OWN_ADDRESS.to_owned(), String::new()));
+        return Ok(Ok(own.into_iter().collect()));
     }
     let error = program::text(&output.stderr);
     let message = error.trim_start_matches("psql: error: ").split_whitespace().collect::<Vec<_>>().join(" ");
     Ok(Err(Refusal { message, is_missing: false }))
 }
 
-fn is_own_server(installation: &Installation, options: &Options) -> bool {
+fn host_with_own_port<'a>(installation: &'a Installation, options: &'a Options) -> Option<&'a str> {
     let value = |option: &str, variable: &str| options.get(option).or_else(|| installation.environment.get(variable));
     let host = value("hostaddr", "PGHOSTADDR").or_else(|| value("host", "PGHOST")).map_or("", String::as_str);
-    let is_local = ["", "localhost"].contains(&host)
-        || host.starts_with(['/', '@'])
-        || host.parse::<IpAddr>().is_ok_and(|it| it.is_loopback());
-    is_local && value("port", "PGPORT").map_or(Ok(5432), |it| it.parse::<u16>()) == Ok(installation.port)
+    (value("port", "PGPORT").map_or(Ok(5432), |it| it.parse::<u16>()) == Ok(installation.port)).then_some(host)
+}
+
+fn is_loopback(host: &str) -> bool {
+    ["", "localhost", "127.0.0.1", "::1"].contains(&host) || host.starts_with(['/', '@'])
+}
+
+/// The route to an address of this host starts at that address. Nothing is sent.
+fn is_own_address(host: &str) -> bool {
+    (host, 1).to_socket_addrs().into_iter().flatten().any(|address| {
+        let socket = UdpSocket::bind(if address.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" });
+        let source = socket.and_then(|it| it.connect(address).and_then(|()| it.local_addr()));
+        address.ip().is_loopback() || source.is_ok_and(|it| it.ip() == address.ip())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_address_of_the_host_is_its_own_but_not_the_same_everywhere() {
+        assert!(is_own_address("127.0.1.1") && !is_loopback("127.0.1.1") && !is_own_address(""));
+    }
 }

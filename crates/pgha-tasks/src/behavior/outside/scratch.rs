@@ -2,6 +2,7 @@
 //! so a library that crashes spoils only its own answer.
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
@@ -13,8 +14,7 @@ use super::installation::{Installation, TIMED_OUT};
 use crate::system::files::{self, At as _};
 use crate::system::program;
 
-const SETTINGS: [&str; 8] = [
-    "exit_on_error=on",
+const SETTINGS: [&str; 7] = [
     "fsync=off",
     "huge_pages=off",
     "jit=off",
@@ -86,10 +86,12 @@ impl<'a> Scratch<'a> {
             facts.display()
         );
         let output = program::output(&mut server, input.as_bytes())?;
-        if !output.status.success() {
+        // An error does not show in the exit status. `exit_on_error` would also end the server for those that are caught.
+        if !facts.exists() {
             return refusal(&server, &output).map(Err);
         }
         let text = files::read_text(&facts)?;
+        fs::remove_file(&facts).at("remove", &facts)?;
         Ok(Ok(text.lines().filter_map(|it| it.split_once('\t')).map(|(name, it)| (name.into(), it.into())).collect()))
     }
 }
@@ -107,7 +109,9 @@ fn refusal(server: &Command, output: &Output) -> Result<Refusal, Failure> {
         return Err(Failure { what, ..program::failure(server, output) });
     }
     let log = program::text(&output.stderr);
-    let error = log.lines().find_map(|line| line.split_once("FATAL:  ")?.1.split_once(": "));
+    let error = log
+        .lines()
+        .find_map(|line| line.split_once("ERROR:  ").or_else(|| line.split_once("FATAL:  "))?.1.split_once(": "));
     Ok(match error {
         Some((code, message)) => Refusal { message: message.to_owned(), is_missing: code == MISSING },
         None => Refusal { message: format!("the server has crashed ({})", output.status), is_missing: false },

@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::path::PathBuf;
 
-use pgha_behavior::outside::{Answers, Comparison, DATABASE_SQL, Probe, Reference, SERVER_SQL};
+use pgha_behavior::outside::{Answers, Comparison, DATABASE_SQL, Place, Probe, Reference, SERVER_SQL};
 use pgha_commands::behavior::outside::{Ask, Carry, Derive, Fetch, Side};
 use pgha_core::postgres::version::PgVersion;
 use tempfile::TempDir;
@@ -79,7 +79,7 @@ impl Host {
         let questions = derive(&Derive { side: self.side.clone(), data_dir, references }).unwrap();
         let old =
             self.answers(questions.iter().map(|it| it.probe.clone()).collect::<BTreeSet<_>>().into_iter().collect());
-        Comparison { questions, old, is_upgrade: false, allows_other_collation_versions: false }
+        Comparison { questions, old, is_upgrade: false, keeps_old_host: false, allows_other_collation_versions: false }
     }
 
     /// A line for each, with `!` after the name of a fatal one.
@@ -170,11 +170,13 @@ fn libraries_must_load_and_have_their_functions() {
         "cd $lib; rm auto_explain.so passwordcheck.so test_decoding.so $share/extension/hstore.control; ln -sf cube.so citext.so",
         "",
     );
+    new.sh("cd $share/extension; rm unaccent--*; sed -i /default_version/s/1.1/0.9/ unaccent.control", "");
     new.sh(r"sed -i 's/^ä.*/ä\tae/' $share/tsearch_data/unaccent.rules", "");
     comparison.is_upgrade = true;
     let expected = [
         ("dictionary:postgres.public.unaccent", "has another rule for ä"),
         ("extension:hstore!", "no control file"),
+        ("extension:unaccent", "lacks the version 1.1"),
         ("library:auto_explain!", "No such file"),
         ("library:citext!", "lacks the function citext_"),
         ("library:passwordcheck!", "No such file"),
@@ -265,6 +267,8 @@ fn connections_get_their_files_and_the_rest_is_named() {
         CREATE USER MAPPING FOR PUBLIC SERVER far OPTIONS (user 'remote', password 'hunter2', password_required 'false');
         CREATE SERVER own FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '{root}');
         CREATE USER MAPPING FOR PUBLIC SERVER own OPTIONS (password 'x');
+        CREATE SERVER sly FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '{root}', port '5439', dbname 'postgres', sslcrl '{root}/log');
+        ALTER SERVER sly OWNER TO remote; CREATE USER MAPPING FOR remote SERVER sly OPTIONS (user 'remote');
         CREATE SERVER tcp FOREIGN DATA WRAPPER other OPTIONS (host '127.0.0.1', port '{port}');
         CREATE SERVER files FOREIGN DATA WRAPPER file_fdw;
         CREATE FOREIGN TABLE csv (n int) SERVER files OPTIONS (filename '{root}/rows.csv');
@@ -276,6 +280,7 @@ fn connections_get_their_files_and_the_rest_is_named() {
     let comparison = old.comparison();
     let logins = comparison.old.iter().filter(|(probe, answer)| matches!(probe, Probe::Login(_)) && answer.is_ok());
     assert_eq!(logins.count(), 3, "{:#?}", comparison.old.values());
+    assert!(!comparison.files().iter().any(|it| matches!(it, Probe::File(Place::Absolute(_)))));
     let pending =
         comparison.files().into_iter().filter_map(|it| if let Probe::File(place) = it { Some(place) } else { None });
     let planned = comparison.differences("new", &new.answers(comparison.probes()), &pending.collect::<Vec<_>>());
