@@ -55,7 +55,7 @@ async fn postgres_gets_the_operators_environment_with_a_restart() {
     assert!(!world.member("one").status().await.unwrap().pending_restart);
 
     place::write_for_postgres(&file, "# comment\n");
-    world.member("one").stop();
+    world.member("one").kill_agent();
     world.member("one").start();
     world.await_primary(&[], SOON).await;
     wait_while!(world.member("one").status().await.is_none_or(|it| !it.pending_restart), SOON, "{}", world.logs());
