@@ -25,8 +25,10 @@ pub struct Comparison<'a> {
     pub new: &'a Server,
     /// The balancers that the move puts in front of it. Their ports are compared with the old server's own.
     pub balancers: &'a [Balancer],
-    /// The addresses whose logins do not count.
-    pub ignored: &'a [IpAddr],
+    /// The addresses of the cluster's hosts.
+    pub hosts: &'a [IpAddr],
+    /// Whether pgha's lines for those hosts already apply on the old side, and may differ from the new side's.
+    pub has_own_lines: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,15 +50,20 @@ struct Answer<'a> {
     method: Method<'a>,
     /// The text of the rule that decides; empty if none does.
     rule: &'a str,
+    /// Whether that rule keeps passwords out of a particular network.
+    is_barrier: bool,
 }
 
 impl<'a> Answer<'a> {
     fn of(rule: Option<&'a Rule>, password: Password) -> Self {
-        rule.map_or_else(Self::refusal, |rule| Self { method: rule.method(password), rule: &rule.text })
+        let Some(rule) = rule else { return Self::refusal() };
+        let is_bounded = matches!(&rule.address, Address::Networks(all) if all.iter().all(|it| it.prefix_len() > 0));
+        let is_barrier = is_bounded && matches!(rule.check, Check::Reject | Check::External(_));
+        Self { method: rule.method(password), rule: &rule.text, is_barrier }
     }
 
     fn refusal() -> Self {
-        Self { method: Method::refusal(), rule: "" }
+        Self { method: Method::refusal(), rule: "", is_barrier: false }
     }
 
     fn change(self, new: Answer<'_>) -> Option<Change> {
@@ -109,8 +116,7 @@ impl<'a> Comparison<'a> {
         let interfaces = self.old.interfaces.iter().chain(&self.new.interfaces);
         networks.extend(interfaces.flat_map(|it| [*it, IpNet::from(it.addr())]));
         networks.extend(self.balancers.iter().flat_map(|it| &it.accepted).map(|(network, _)| *network));
-        networks
-            .extend(self.balancers.iter().map(|it| it.address).chain(self.ignored.iter().copied()).map(IpNet::from));
+        networks.extend(self.balancers.iter().map(|it| it.address).chain(self.hosts.iter().copied()).map(IpNet::from));
         let mut clients =
             vec![Client { transport: Transport::Socket, address: Ipv4Addr::LOCALHOST.into(), name: None }];
         for address in classes::addresses(networks).into_iter().filter(|it| self.has_clients(*it)) {
@@ -122,15 +128,14 @@ impl<'a> Comparison<'a> {
     }
 
     fn has_clients(&self, address: IpAddr) -> bool {
-        let is_possible = match address {
+        match address {
             IpAddr::V4(_) => true,
             // Where nothing listens on it, a client of `localhost` goes on to 127.0.0.1.
             IpAddr::V6(_) if address.is_loopback() => {
                 self.old.listen.serves(address) && self.new.listen.serves(address)
             }
             IpAddr::V6(_) => self.old.has_ipv6(),
-        };
-        is_possible && !self.ignored.contains(&address)
+        }
     }
 
     /// The new side's answers. A balancer's port is left out if it answers like PostgreSQL's own.
@@ -174,8 +179,11 @@ impl<'a> Comparison<'a> {
                 let is_agent = login.role.name == SUPERUSER && login.database.is_some();
                 is_agent && old.method.check == Check::Reject && new.method.check == Check::External("peer")
             }
+            _ if self.has_own_lines && self.hosts.contains(&client.address) => {
+                change != Change::Wider || !new.method.is_open()
+            }
             // PostgreSQL cannot tell a balancer's own programs from its clients. The source's standbys have become members.
-            Port::Postgres if change == Change::Wider => is_balancer && !new.method.is_open(),
+            Port::Postgres if change == Change::Wider => is_balancer && !new.method.is_open() && !old.is_barrier,
             Port::Postgres => is_balancer && login.database.is_none(),
             // A balancer's own programs get no more than directly, and replication has always connected directly.
             Port::Haproxy | Port::Pooler => {
@@ -184,15 +192,18 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// The addresses of one host on which only the new server listens, in a network that its rules admit.
+    /// If the old server listens only on certain addresses: the new one's addresses in other networks that its rules admit.
     fn new_listeners(&self) -> Vec<Difference> {
         let (old, new) = (self.old, self.new);
         let is_admitted = |address: IpAddr| {
             let admitting = new.rules.iter().filter(|rule| rule.check != Check::Reject);
             new.first(admitting, Client { transport: Transport::Tls, address, name: None }).is_some()
         };
-        let addresses = old.interfaces.iter().filter(|it| new.interfaces.contains(it)).map(IpNet::addr);
-        let addresses = addresses.filter(|it| !it.is_loopback() && old.listen.serves(*it) && !old.listen.includes(*it));
+        let cluster_networks = new.interfaces.iter().filter(|it| self.hosts.contains(&it.addr()));
+        let addresses = new.interfaces.iter().map(IpNet::addr).filter(|it| {
+            let is_known = old.listen.includes(*it) || cluster_networks.clone().any(|network| network.contains(it));
+            !it.is_loopback() && old.listen.serves(*it) && !is_known
+        });
         let difference = |address: IpAddr| {
             let what =
                 format!("access becomes wider: PostgreSQL also listens on {address}, and a rule admits that network");

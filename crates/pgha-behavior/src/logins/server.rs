@@ -28,15 +28,18 @@ pub struct Client<'a> {
 pub struct Listen(Vec<IpAddr>);
 
 impl Listen {
-    /// Reads `listen_addresses`. A host name other than `localhost` stands for all of the host's other addresses.
+    /// Reads `listen_addresses`. A host name other than `localhost` stands for an unknown address of each of the host's families.
     pub fn parse(setting: &str, interfaces: &[IpNet]) -> Self {
+        let unknown = |address: IpAddr| -> IpAddr {
+            if address.is_ipv4() { Ipv4Addr::BROADCAST.into() } else { Ipv6Addr::from_bits(u128::MAX).into() }
+        };
         let addresses = |entry: &str| -> Vec<IpAddr> {
             match entry.trim().trim_matches('"') {
                 "" => Vec::new(),
                 "*" => vec![Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()],
                 "localhost" => vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()],
                 entry => entry.parse().map_or_else(
-                    |_| interfaces.iter().map(IpNet::addr).filter(|it| !it.is_loopback()).collect(),
+                    |_| interfaces.iter().map(IpNet::addr).filter(|it| !it.is_loopback()).map(unknown).collect(),
                     |address| vec![address],
                 ),
             }

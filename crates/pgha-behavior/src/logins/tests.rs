@@ -40,7 +40,8 @@ fn server(text: &str) -> Server {
 
 /// Each as its name without the rule's part, and its text.
 fn compare(catalog: &Catalog, old: &Server, new: &Server) -> Vec<(String, String)> {
-    let differences = Comparison { catalog, old, new, balancers: &[], ignored: &[] }.differences();
+    let hosts = &["10.1.0.1".parse().unwrap()];
+    let differences = Comparison { catalog, old, new, balancers: &[], hosts, has_own_lines: false }.differences();
     differences.into_iter().map(|it| (it.name.as_str().split(':').nth(1).unwrap().to_owned(), it.what)).collect()
 }
 
@@ -84,6 +85,7 @@ fn the_same_rules_can_mean_something_else_on_the_new_side() {
     assert_eq!(directions(&with(open, 17, false, "*"), &server(open)), "");
     assert_eq!(directions(&with(open, 17, true, "localhost"), &server(open)), "wider");
     assert_eq!(directions(&with(open, 17, true, "localhost, 10.1.0.1"), &server(open)), "listen");
+    assert_eq!(directions(&with(open, 17, true, "localhost, db.example.com"), &server(open)), "listen");
     let mapped = |user: &str| {
         let maps = [("m".to_owned(), [(user.to_owned(), "app".to_owned())].into())].into();
         host(rules("local all app peer map=m", 17), &maps, true, "*")

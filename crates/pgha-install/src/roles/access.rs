@@ -33,16 +33,14 @@ pub(crate) fn installed_lines(text: String) -> Option<Vec<String>> {
     Some(installed_config(&Facts { files, ..Facts::default() })?.postgres.hba)
 }
 
-/// A member whose agent has these `lines`. From `old` it has the files that the inventory does not manage.
-pub(crate) fn member(
-    cluster: &Cluster,
-    version: PgVersion,
-    lines: &[String],
-    old: &Access,
-    interfaces: &[IpNet],
-) -> Server {
+/// The rules of a member whose agent has these `lines`, and that has the included files of `old`.
+pub(crate) fn rules(lines: &[String], version: PgVersion, old: &Access) -> Vec<Rule> {
     let own = lines.first().is_none_or(|it| it != hba::TRUSTED_SUPERUSER).then(|| hba::LOCAL_SUPERUSER.to_owned());
-    let rules = Rule::parse_all(own.into_iter().chain(expand(lines, &old.rules)), version);
+    Rule::parse_all(own.into_iter().chain(expand(lines, &old.rules)), version)
+}
+
+/// A member whose agent has these `lines`. From `old` it has the files that the inventory does not manage.
+pub(crate) fn member(cluster: &Cluster, lines: &[String], old: &Access, interfaces: &[IpNet]) -> Server {
     let tokens = |line: &String| fields(line).into_iter().flatten().map(|it| it.text).collect::<Vec<_>>();
     let ident = cluster.authentication.ident.iter().map(tokens).filter(|it| !it.is_empty());
     // An include directive has two fields.
@@ -53,7 +51,7 @@ pub(crate) fn member(
     };
     let ssl = cluster.tls != Tls::Off || cluster.parameters.iter().any(turns_on);
     let has_ipv6 = cluster.families.has_ipv6() && interfaces.iter().any(|it| it.addr().is_ipv6());
-    Server::new(rules, &maps, ssl, if has_ipv6 { "*" } else { "0.0.0.0" }, interfaces)
+    Server::new(rules(lines, cluster.version, old), &maps, ssl, if has_ipv6 { "*" } else { "0.0.0.0" }, interfaces)
 }
 
 /// The balancers of this site. `interfaces` has those of the members, by host name.

@@ -21,6 +21,10 @@ pub(crate) fn conflicts(own: &Cluster, other: &Cluster) -> Vec<(String, &'static
         ("postgres.tls", (own.tls == Tls::Off) != (other.tls == Tls::Off)),
         ("postgres.keep_superuser_password", own.keeps_superuser_password() != other.keeps_superuser_password()),
         ("postgres.md5_passwords", own.logins.md5_passwords != other.logins.md5_passwords),
+        // Each site's HAProxy relies on the rules that the other's members give it.
+        ("postgres.hba_only", own.logins.hba_only != other.logins.hba_only),
+        ("postgres.hba", own.logins.hba_only && other.logins.hba_only && own.hba != other.hba),
+        ("postgres.proxied_clients", own.logins.proxied_clients != other.logins.proxied_clients),
         ("postgres.packages", differ(&own.packages, &other.packages)),
         ("postgres.tablespaces", differ(&own.tablespaces, &other.tablespaces)),
         ("postgres.locales", differ(&own.locales, &other.locales)),

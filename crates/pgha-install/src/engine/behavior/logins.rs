@@ -1,7 +1,6 @@
 //! Who may log in, from where, to what and how.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 
 use futures_util::future::try_join_all;
 use pgha_behavior::Difference;
@@ -21,7 +20,6 @@ use crate::roles::access as planned;
 struct NewSide {
     servers: Vec<Server>,
     balancers: Vec<Balancer>,
-    ignored: Vec<IpAddr>,
 }
 
 pub(super) async fn differences(it: &Move<'_>) -> Result<Vec<Difference>, Failure> {
@@ -36,7 +34,7 @@ pub(super) async fn differences(it: &Move<'_>) -> Result<Vec<Difference>, Failur
         Box::pin(running.record(remote)).await?;
     }
     let new = if it.kind == Kind::Return {
-        Box::pin(source(it, cluster)).await?
+        Box::pin(source(it)).await?
     } else {
         Box::pin(members(it, cluster, secrets, &running)).await?
     };
@@ -44,8 +42,9 @@ pub(super) async fn differences(it: &Move<'_>) -> Result<Vec<Difference>, Failur
     let rules: Vec<_> = new.servers.iter().chain([&old]).flat_map(Server::rules).collect();
     let mut catalog = Box::pin(access::catalog(remote, &psql, rules)).await?;
     planned::remove_own_roles(&mut catalog, secrets);
+    let (hosts, has_own_lines) = (&planned::own_addresses(cluster), it.kind != Kind::Adoption);
     let compare = |server: &Server| {
-        Comparison { catalog: &catalog, old: &old, new: server, balancers: &new.balancers, ignored: &new.ignored }
+        Comparison { catalog: &catalog, old: &old, new: server, balancers: &new.balancers, hosts, has_own_lines }
             .differences()
     };
     let mut found: Vec<Difference> = new.servers.iter().flat_map(compare).collect();
@@ -54,18 +53,23 @@ pub(super) async fn differences(it: &Move<'_>) -> Result<Vec<Difference>, Failur
         let remedy = "set postgres.tls to \"require\" or \"allow\"";
         found.push(Difference::new("login", "tls", "the new side offers no TLS", remedy));
     }
+    if it.kind == Kind::Adoption && running.awaits_reload {
+        let what = "pg_hba.conf has changed since the source read it, so the move would put other rules into effect";
+        found.push(Difference::new("login", "reload", what, "review the file, and reload the source"));
+    }
     found.sort();
     found.dedup_by(|first, second| first.name == second.name);
     Ok(found)
 }
 
-/// The source's standbys, or else the record of its primary.
-async fn source(it: &Move<'_>, cluster: &Cluster) -> Result<NewSide, Failure> {
-    let mut side = NewSide { ignored: planned::own_addresses(cluster), ..NewSide::default() };
+/// The source's standbys, or else the record of its primary. Patroni may give a standby other rules until it is promoted.
+async fn source(it: &Move<'_>) -> Result<NewSide, Failure> {
+    let mut side = NewSide::default();
     for new in &it.new {
+        let has_patroni = matches!(new.manager, Manager::Source(source) if source.patroni_config.is_some());
         let access = match &new.standby {
-            Some(standby) => Some(Access::read(new.remote, &Psql::of_server(standby)).await?),
-            None => Access::recall(new.remote).await?,
+            Some(standby) if !has_patroni => Some(Access::read(new.remote, &Psql::of_server(standby)).await?),
+            _ => Access::recall(new.remote).await?,
         };
         side.servers.extend(access.map(|access| access.server(new.version)));
     }
@@ -74,19 +78,18 @@ async fn source(it: &Move<'_>, cluster: &Cluster) -> Result<NewSide, Failure> {
 
 async fn members(it: &Move<'_>, cluster: &Cluster, secrets: &Secrets, old: &Access) -> Result<NewSide, Failure> {
     let lines = if it.kind == Kind::NewMember { installed(it).await? } else { planned::wanted_lines(cluster, secrets) };
-    if it.kind != Kind::Adoption {
-        // The balancers stay in front of both sides, and `samenet` keeps meaning the members' subnets.
-        let servers = it.new.first().map(|new| planned::member(cluster, new.version, &lines, old, &old.interfaces));
-        return Ok(NewSide {
-            servers: servers.into_iter().collect(),
-            ignored: planned::own_addresses(cluster),
-            ..NewSide::default()
-        });
-    }
-    let interfaces = try_join_all(it.new.iter().map(|new| access::interfaces(new.remote))).await?;
-    let servers = interfaces.iter().map(|own| planned::member(cluster, cluster.version, &lines, old, own)).collect();
-    let by_host: BTreeMap<_, _> = it.new.iter().map(|new| new.remote.name()).zip(interfaces).collect();
-    Ok(NewSide { servers, balancers: planned::balancers(cluster, &by_host), ..NewSide::default() })
+    // Outside an adoption, the balancers stay in front of both sides, and `samenet` keeps meaning the members' subnets.
+    let server = match it.kind {
+        Kind::Adoption => {
+            let interfaces = try_join_all(it.new.iter().map(|new| access::interfaces(new.remote))).await?;
+            let servers = interfaces.iter().map(|own| planned::member(cluster, &lines, old, own)).collect();
+            let by_host: BTreeMap<_, _> = it.new.iter().map(|new| new.remote.name()).zip(interfaces).collect();
+            return Ok(NewSide { servers, balancers: planned::balancers(cluster, &by_host) });
+        }
+        Kind::SiteSwitchover => planned::member(cluster, &lines, old, &old.interfaces),
+        _ => old.with(planned::rules(&lines, cluster.version, old)),
+    };
+    Ok(NewSide { servers: vec![server], balancers: Vec::new() })
 }
 
 /// The lines of the inventory as it was last applied. Later changes reach the old members in the same run as the new one.

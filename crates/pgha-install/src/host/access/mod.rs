@@ -22,7 +22,8 @@ const STEP: &str = "read the access rules";
 const RECORD: &str = "/var/lib/pgha-source/logins.json";
 const TIMEOUT: Duration = Duration::from_secs(30);
 const SETTINGS: &str = "SELECT json_build_object('ssl', current_setting('ssl')::bool, \
-    'listen_addresses', current_setting('listen_addresses'), 'maps', \
+    'listen_addresses', current_setting('listen_addresses'), \
+    'awaits_reload', (pg_stat_file(current_setting('hba_file'))).modification > pg_conf_load_time(), 'maps', \
     ARRAY(SELECT json_build_array(map_name, sys_name, pg_username) FROM pg_ident_file_mappings WHERE error IS NULL))";
 
 /// A running server's rules, and what they depend on.
@@ -34,6 +35,8 @@ pub(crate) struct Access {
     pub(crate) interfaces: Vec<IpNet>,
     pub(crate) ssl: bool,
     pub(crate) listen_addresses: String,
+    /// Whether `pg_hba.conf` is newer than the rules in effect.
+    pub(crate) awaits_reload: bool,
     /// The lines of `pg_ident.conf`.
     pub(crate) maps: Vec<[String; 3]>,
 }
@@ -63,8 +66,13 @@ impl Access {
 
     pub(crate) fn server(&self, version: PgVersion) -> Server {
         let lines = self.rules.iter().filter(|rule| !rule.is_invalid()).map(Reported::line);
+        self.with(Rule::parse_all(lines, version))
+    }
+
+    /// The same server with other rules.
+    pub(crate) fn with(&self, rules: Vec<Rule>) -> Server {
         let maps = maps(self.maps.iter().cloned());
-        Server::new(Rule::parse_all(lines, version), &maps, self.ssl, &self.listen_addresses, &self.interfaces)
+        Server::new(rules, &maps, self.ssl, &self.listen_addresses, &self.interfaces)
     }
 }
 

@@ -71,6 +71,7 @@ async fn the_model_answers_like_postgresql() {
     let version = postgres.sh("cat data/PG_VERSION").trim().parse().unwrap();
 
     let access = Access::read(&remote, &postgres.psql()).await.unwrap();
+    assert!(!access.awaits_reload);
     let read = format!("{access:?}");
     assert!(!read.contains("hidden") && !read.contains("127.9.0.0") && read.contains("o=a, c=b"), "{read}");
     let server = access.server(version);

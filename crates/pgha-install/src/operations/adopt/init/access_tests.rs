@@ -79,7 +79,7 @@ impl Adopted {
             interfaces: interfaces(1),
             ssl: source.setting("ssl") == "on",
             listen_addresses: source.setting("listen_addresses").to_owned(),
-            maps: Vec::new(),
+            ..Access::default()
         };
         let (cluster, translation) = init(vec![source], (!in_place).then(new_host));
         assert!(!notes(&translation, Kind::Blocker).contains("is invalid"));
@@ -88,7 +88,7 @@ impl Adopted {
         Self {
             catalog: catalog(),
             old: old.server(cluster.version),
-            new: planned::member(&cluster, cluster.version, &lines, &old, &own),
+            new: planned::member(&cluster, &lines, &old, &own),
             balancers: planned::balancers(&cluster, &[(cluster.hosts[0].name.to_string(), own)].into()),
             cluster,
         }
@@ -97,7 +97,8 @@ impl Adopted {
     /// `DIRECTION:PORT` of each.
     fn differences(&self) -> BTreeSet<String> {
         let Self { catalog, old, new, balancers, .. } = self;
-        let found = Comparison { catalog, old, new, balancers, ignored: &[] }.differences();
+        let hosts = &planned::own_addresses(&self.cluster);
+        let found = Comparison { catalog, old, new, balancers, hosts, has_own_lines: false }.differences();
         found.iter().map(|it| it.name.as_str().split(':').skip(1).take(2).collect::<Vec<_>>().join(":")).collect()
     }
 
@@ -122,7 +123,7 @@ impl Adopted {
     /// No login gains access, and each one that loses some is named.
     fn check_all_logins(&self, case: &str) {
         let (named, balancer) = (self.differences(), self.balancers[0].address);
-        assert!(named.iter().all(|it| !it.starts_with("wider")), "{case}: {named:?}");
+        let mut balancer_gains = false;
         let client = |transport, address: &str| Client { transport, address: address.parse().unwrap(), name: None };
         let clients =
             ADDRESSES.split_whitespace().flat_map(|it| [client(Transport::Plain, it), client(Transport::Tls, it)]);
@@ -140,6 +141,7 @@ impl Adopted {
                         changed.insert(PORTS[at]);
                         // The balancer's host shares its clients' rules, but never goes without a password by that.
                         if client.address == balancer || (at > 0 && client.address.is_loopback()) {
+                            balancer_gains |= at == 0 && new[at] > old;
                             assert!(at > 0 || new[at] != Check::Trust, "{context}");
                             continue;
                         }
@@ -153,6 +155,8 @@ impl Adopted {
                 }
             }
         }
+        let is_expected = |name: &String| !name.starts_with("wider") || (balancer_gains && name == "wider:postgres");
+        assert!(named.iter().all(is_expected), "{case}: {named:?}");
         // Only the comparison sees the Unix socket and the options of a method.
         let is_real = |name: &String| changed.iter().any(|port| name.ends_with(port));
         assert!(case.contains("clientcert") || named.iter().all(is_real), "{case}: {named:?}");
@@ -233,7 +237,7 @@ fn an_inventory_with_clients_in_place_of_the_rules_is_wider() {
     cluster.clients = vec!["10.1.0.0/16".parse::<ipnet::IpNet>().unwrap().into()];
     let secrets = Secrets::load(&tempfile::tempdir().unwrap().path().join("inventory.toml"), cluster).unwrap();
     let lines = planned::wanted_lines(cluster, &secrets);
-    adopted.new = planned::member(cluster, cluster.version, &lines, &Access::default(), &[]);
+    adopted.new = planned::member(cluster, &lines, &Access::default(), &[]);
     adopted.balancers = planned::balancers(cluster, &std::collections::BTreeMap::new());
     assert_eq!(adopted.differences(), ["wider:postgres".to_owned()].into());
 }
