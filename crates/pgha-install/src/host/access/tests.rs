@@ -48,7 +48,12 @@ async fn logs_in(port: u16, login: Login<'_>, from: IpAddr, password: &str) -> b
 fn psql_logs_in(postgres: &Postgres, login: Login<'_>, password: &str) -> bool {
     let target = login.database.map_or_else(|| "replication=true".to_owned(), |name| format!("dbname={name}"));
     let conninfo = format!("host=127.0.0.1 user={} password='{password}' sslmode=require {target}", login.role.name);
-    postgres.shell(&format!("PGOPTIONS= psql -Xw {} -c ''", quote(&conninfo))).output().unwrap().status.success()
+    postgres
+        .shell(&format!("PGOPTIONS= psql -Xw {} -c 'SHOW port'", quote(&conninfo)))
+        .output()
+        .unwrap()
+        .status
+        .success()
 }
 
 #[tokio::test]
