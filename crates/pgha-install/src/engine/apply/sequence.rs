@@ -40,6 +40,7 @@ pub(crate) async fn apply_and_verify(run: &Run<'_>) -> Result<(), Outcome> {
     relax_strict_mode(run).await.map_err(|failure| run.fail(failure))?;
     change_passwords(run).await?;
     Box::pin(prepare_pooler_lookup(run)).await.map_err(|failure| run.fail(failure))?;
+    Box::pin(compare_new_members(run)).await?;
     stop_leaving(run).await?;
     if run.blueprint.cluster.hosts.is_empty() {
         return clean_leaving(run).await;
@@ -109,7 +110,7 @@ pub(crate) async fn complete<'a>(run: &Run<'a>, primary: &'a Remote<'a>) -> Resu
 async fn roll_out<'a>(run: &Run<'a>, rollout: &Rollout<'a>) -> Result<&'a Remote<'a>, Outcome> {
     let rolling = run.work(&rollout.rolling);
     Box::pin(open_firewalls(run)).await?;
-    Box::pin(prepare_new_members(run)).await?;
+    Box::pin(carry_from_source(run)).await?;
     in_parallel(run, &run.work(&rollout.undisturbed), &HOST_PHASES).await?;
     // A new ZooKeeper server joins before any other restarts, because it may replace a lost one. A member that the
     // others do not admit yet stops before them.
@@ -139,18 +140,20 @@ async fn roll_out<'a>(run: &Run<'a>, rollout: &Rollout<'a>) -> Result<&'a Remote
     Ok(primary)
 }
 
-/// Compares new members with the cluster before any other host depends on them. After a refusal they are still new, so the
-/// next run compares again. The first members of an adoption get the source's files before they start.
-async fn prepare_new_members(run: &Run<'_>) -> Result<(), Outcome> {
-    if let Some(comparison) = of_new_members(run.blueprint, run.remotes, run.facts) {
-        prepare_ahead(run, comparison.new.iter().map(|(remote, _)| remote.name()).collect()).await?;
-        Box::pin(comparison.run(Purpose::Move, run.acceptance, run.reporter)).await.map_err(|it| run.fail(it))?;
-    } else if let Some(old) = run.source.filter(|_| !run.facts.values().any(registry::runs_agent)) {
-        prepare_ahead(run, run.remotes.iter().map(Remote::name).collect()).await?;
-        let Blueprint { cluster, secrets, .. } = run.blueprint;
-        let new = run.members().map(|remote| (remote, Manager::Pgha { cluster, secrets })).collect();
-        Box::pin(Comparison { kind: Kind::Adoption, cluster, old, new }.carry_files(run.reporter)).await;
-    }
+/// Comes before any member stops or depends on a new one. After a refusal they are still new, so the next run compares again.
+async fn compare_new_members(run: &Run<'_>) -> Result<(), Outcome> {
+    let Some(comparison) = of_new_members(run.blueprint, run.remotes, run.facts) else { return Ok(()) };
+    prepare_ahead(run, comparison.new.iter().map(|(remote, _)| remote.name()).collect()).await?;
+    Box::pin(comparison.run(Purpose::Move, run.acceptance, run.reporter)).await.map_err(|failure| run.fail(failure))
+}
+
+/// The first members of an adoption may need files of the source to start.
+async fn carry_from_source(run: &Run<'_>) -> Result<(), Outcome> {
+    let Some(old) = run.source.filter(|_| !run.facts.values().any(registry::runs_agent)) else { return Ok(()) };
+    prepare_ahead(run, run.remotes.iter().map(Remote::name).collect()).await?;
+    let Blueprint { cluster, secrets, .. } = run.blueprint;
+    let new = run.members().map(|remote| (remote, Manager::Pgha { cluster, secrets })).collect();
+    Box::pin(Comparison { kind: Kind::Adoption, cluster, old, new }.carry_files(run.reporter)).await;
     Ok(())
 }
 

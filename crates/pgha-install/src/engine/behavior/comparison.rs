@@ -3,7 +3,7 @@
 use futures_util::future::join_all;
 use pgha_behavior::Difference;
 use pgha_commands::adopt::survey::{FindServer, Postmaster};
-use pgha_inventory::model::Cluster;
+use pgha_inventory::model::{Cluster, Host};
 
 use super::acceptance::{Acceptance, Purpose, judge};
 use super::sides::{Kind, Manager, Move, New, Old, STEP, TIMEOUT, installed_release};
@@ -34,6 +34,13 @@ impl Comparison<'_> {
         acceptance: &Acceptance,
         reporter: &Reporter,
     ) -> Result<(), Failure> {
+        if matches!(self.kind, Kind::Adoption | Kind::SiteSwitchover) {
+            let is_absent = |host: &&Host| self.new.iter().all(|(remote, _)| remote.host.name != host.name);
+            for host in self.cluster.members().filter(is_absent) {
+                let text = format!("{} is unreachable, so it is not compared and gets no missing files", host.name);
+                reporter.report(&Event::Remark { text });
+            }
+        }
         let (found, mut all) = Box::pin(self.find(purpose, reporter)).await;
         if let Some(it) = &found {
             reporter.report(&Event::Waiting { what: "the comparison of behavior".to_owned() });

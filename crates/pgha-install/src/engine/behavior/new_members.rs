@@ -34,7 +34,7 @@ fn sides<'a>(cluster: &'a Cluster, all: &BTreeMap<String, Facts>) -> Option<(&'a
         .members()
         .filter_map(|host| Some((host, all.get(host.name.as_str())?)))
         .partition(|(host, facts)| is_new(host, facts));
-    // The leader may be leaving, and is then stopped before the comparison.
+    // A standby stands in for a leader that has left the inventory.
     let (old, _) = others.into_iter().filter(|(_, it)| it.is_in_use()).max_by_key(|(_, it)| it.is_leader())?;
     let is_due = !new.is_empty() && all.values().any(Facts::is_leader);
     is_due.then(|| (old, new.into_iter().map(|(host, _)| host).collect()))
