@@ -60,6 +60,17 @@ impl Durability {
     }
 }
 
+/// A client with this `application_name` confirms commits now. pgha waits only for its members.
+pub fn lost_consumer(name: &str) -> Difference {
+    let what = format!("commits would no longer wait for the replication client {}", name.escape_debug());
+    Difference::new(
+        "durability",
+        name,
+        what,
+        "pgha waits only for its members; check that the client may lag behind commits",
+    )
+}
+
 /// The number in `ANY 2 (a, b)`, `FIRST 2 (a, b)` or `2 (a, b)`, and 1 for a plain list (`syncrep_gram.y`).
 fn count(names: &str) -> usize {
     let method = names.split_once('(').map(|(method, _)| method).filter(|method| !method.contains('"'));

@@ -16,7 +16,7 @@ const NOT_THE_OPERATORS: [&str; 8] = [
     // PostgreSQL takes its locale from the database and from its parameters.
     "LANG LANGUAGE LC_*",
     // `pg_ctl` and the distribution's unit. The services of that file are compared by themselves.
-    "PGDATA PGLOCALEDIR PGPORT PGSERVICEFILE PG_GRANDPARENT_PID PG_OOM_ADJUST_*",
+    "PGDATA PGLOCALEDIR PGSERVICEFILE PG_GRANDPARENT_PID PG_OOM_ADJUST_*",
     // The managers.
     "PATRONI_* PGHA_*",
     // A source's archiver, which pgha replaces.
@@ -31,6 +31,8 @@ const USUAL_PATH: [&str; 7] =
 pub fn of_operator(mut variables: Values) -> Values {
     variables.retain(|name, value| match name.as_str() {
         "PATH" => !value.split(':').all(|directory| USUAL_PATH.contains(&directory)),
+        // The default of libpq, which `dblink` uses too.
+        "PGPORT" => value.as_str() != "5432",
         // `pg_ctl` passes on the default of its build.
         "PGSYSCONFDIR" => {
             !["/etc/postgresql-common", "/etc/sysconfig/pgsql"].contains(&value.as_str()) && !value.ends_with("/etc")

@@ -25,6 +25,8 @@ pub struct Server {
     pub roles: Vec<String>,
     /// Those that accept connections, without templates.
     pub databases: Vec<String>,
+    /// The clients in `synchronous_standby_names` that are no standbys, such as `pg_receivewal` or a subscription.
+    pub synchronous_consumers: Vec<String>,
 }
 
 /// A row of `pg_settings`, or a custom parameter that no loaded library defines.

@@ -102,6 +102,8 @@ fn an_upgrade_asks_for_each_default_of_the_new_version() {
 fn the_operators_variables_are_compared_without_their_values() {
     let managers = [("LANG", "C"), ("PATH", "/usr/bin:/bin"), ("PG_OOM_ADJUST_FILE", "x"), ("SYSTEMD_EXEC_PID", "1")];
     assert!(environment::compare(values(&managers), values(&[("PGHA_LIBRARY", "4")]), "db1").is_empty());
+    let ports = ["5432", "5433"].map(|port| environment::of_operator(values(&[("PGPORT", port)])).len());
+    assert_eq!(ports, [0, 1]);
     let before = values(&[("PATH", "/opt/bin:/bin"), ("SAME", "hunter1"), ("TOKEN", "hunter2")]);
     let after = values(&[("NEW", "hunter3"), ("SAME", "hunter1"), ("TOKEN", "hunter4")]);
     let found = environment::compare(before, after, "db1");

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use pgha_behavior::Difference;
-use pgha_behavior::settings::durability::Durability;
+use pgha_behavior::settings::durability::{Durability, lost_consumer};
 use pgha_behavior::settings::parameters::{Comparison, INHERITED, Side, from_environment};
 use pgha_behavior::settings::{Server, Values, environment as variables};
 use pgha_client::Client;
@@ -83,8 +83,14 @@ async fn side(it: &Move<'_>, new: &New<'_>, old: &Server) -> Result<Option<Side>
             }
             planned(cluster, host, &included, &initial(cluster).parameters, &altered)
         }
-        // A member that is down cannot take over.
-        _ => return Ok(None),
+        // A member of the other site that is down can take over once it is back.
+        (_, Manager::Pgha { cluster, .. }, None) => {
+            let stored = match it.new.iter().find(|other| other.standby.is_some()) {
+                Some(other) => cluster_settings(other.remote).await?,
+                None => initial(cluster),
+            };
+            planned(cluster, host, &old.included, &stored.parameters, &Values::new())
+        }
     };
     Ok(Some(Side { host: new.remote.name(), before, after }))
 }
@@ -101,10 +107,10 @@ fn planned(cluster: &Cluster, host: &Host, included: &Values, stored: &Values, a
 }
 
 /// Only these two moves lead to other cluster settings. The way back restores the source as its operator has set it up.
-async fn durability(it: &Move<'_>, old: &Server) -> Result<Option<Difference>, Failure> {
-    let Some(new) = it.new.iter().max_by_key(|new| new.standby.is_some()) else { return Ok(None) };
+async fn durability(it: &Move<'_>, old: &Server) -> Result<Vec<Difference>, Failure> {
+    let Some(new) = it.new.iter().max_by_key(|new| new.standby.is_some()) else { return Ok(Vec::new()) };
     let (Kind::Adoption | Kind::SiteSwitchover, Manager::Pgha { cluster, .. }) = (it.kind, new.manager) else {
-        return Ok(None);
+        return Ok(Vec::new());
     };
     let before = match it.old.manager {
         Manager::Pgha { .. } => Some(cluster_settings(it.old.remote).await?),
@@ -115,9 +121,12 @@ async fn durability(it: &Move<'_>, old: &Server) -> Result<Option<Difference>, F
     };
     let after = if new.standby.is_some() { cluster_settings(new.remote).await? } else { initial(cluster) };
     let confirming = cluster.members().filter(|host| strict::may_confirm(host)).count();
-    let standbys = confirming.min(cluster.members().count().saturating_sub(1));
+    // Only in place is it known which member will be the primary.
+    let primary = cluster.adoption_in_place().map(|_| it.old.remote.host);
+    let standbys = confirming.saturating_sub(usize::from(primary.is_none_or(strict::may_confirm)));
     let names = old.settings.get("synchronous_standby_names").map_or("", |it| it.value.as_str());
-    Ok(Durability::running(names, before.as_ref()).compare(Durability::managed(&after, standbys)))
+    let weaker = Durability::running(names, before.as_ref()).compare(Durability::managed(&after, standbys));
+    Ok(weaker.into_iter().chain(old.synchronous_consumers.iter().map(|name| lost_consumer(name))).collect())
 }
 
 async fn cluster_settings(member: &Remote<'_>) -> Result<ClusterSettings, Failure> {

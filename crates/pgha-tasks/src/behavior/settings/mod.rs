@@ -53,6 +53,13 @@ pub(crate) fn read(postmaster: &Postmaster) -> Result<Server, Failure> {
         }
         Ok(())
     })?;
+    // An empty locale is that of the environment.
+    let locale =
+        ["LC_ALL", "LC_MESSAGES", "LANG"].iter().find_map(|name| variables.get(*name).filter(|it| !it.is_empty()));
+    if let Some((setting, locale)) = server.settings.get_mut("lc_messages").filter(|it| it.value.is_empty()).zip(locale)
+    {
+        (setting.value, setting.is_set) = (locale.clone(), true);
+    }
     Ok(server)
 }
 

@@ -18,5 +18,7 @@ SELECT jsonb_build_object(
         FROM pg_db_role_setting LEFT JOIN pg_roles AS r ON r.oid = setrole LEFT JOIN pg_database AS d ON d.oid = setdatabase,
             pg_options_to_table(setconfig)),
     'roles', ARRAY(SELECT rolname FROM pg_roles WHERE rolcanlogin ORDER BY 1),
-    'databases', ARRAY(SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate ORDER BY 1)
+    'databases', ARRAY(SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate ORDER BY 1),
+    'synchronous_consumers', ARRAY(SELECT DISTINCT r.application_name FROM pg_stat_replication AS r JOIN pg_stat_activity USING (pid)
+        WHERE sync_state <> 'async' AND (datid IS NOT NULL OR replay_lsn IS NULL))
 );

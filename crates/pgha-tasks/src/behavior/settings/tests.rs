@@ -21,7 +21,7 @@ const START: &str = r#"initdb --no-sync -U postgres --locale=C -D data
 printf '%s\n' "timezone = 'Asia/Tokyo'" "search_path = 'app'" "app.file = 'hunter2'" "include 'more.conf'" >data/postgresql.conf
 echo "bytea_output = escape" >data/more.conf
 echo "lock_timeout = '1min'" >data/postgresql.auto.conf
-PGDATESTYLE=german TOKEN='a b' pg_ctl -w -D data -l log -o "-h '' -k $PWD -c statement_timeout=5min --app.line=1" start
+LANG=C.UTF-8 PGDATESTYLE=german TOKEN='a b' pg_ctl -w -D data -l log -o "-h '' -k $PWD -c statement_timeout=5min --app.line=1" start
 psql -h "$PWD" -U postgres -c "CREATE ROLE app LOGIN" -c "ALTER ROLE postgres SET timezone = 'UTC'""#;
 
 struct Running {
@@ -63,10 +63,22 @@ fn differences(postmaster: &Postmaster, old: &Server, after: Values, is_upgrade:
 }
 
 #[test]
+fn a_synchronous_client_that_is_no_standby_is_found() {
+    let (running, postmaster) = start();
+    let script = r#"export PGHOST="$PWD" PGUSER=postgres; mkdir wal
+        psql -c "ALTER SYSTEM SET synchronous_standby_names = barman" -c "SELECT pg_reload_conf()"
+        PGAPPNAME=barman pg_receivewal --synchronous --no-loop -D wal >/dev/null 2>&1 &
+        timeout 60 psql -c "CREATE TABLE confirmed ()""#;
+    running.sh(script).unwrap();
+    assert_eq!(super::read(&postmaster).unwrap().synchronous_consumers, ["barman"]);
+}
+
+#[test]
 fn each_source_of_a_setting_counts_and_no_spelling_does() {
     let (running, postmaster) = start();
     let old = super::read(&postmaster).unwrap();
     assert!(old.included.keys().eq(["bytea_output"]) && old.altered.keys().eq(["lock_timeout"]));
+    assert_eq!(old.configured()["lc_messages"], "C.UTF-8");
     let all = "on db1, for all roles and databases";
     assert_eq!(
         differences(&postmaster, &old, Values::new(), false),
