@@ -12,7 +12,9 @@ const SYNCHRONIZE: &str = "ALTER SYSTEM SET hot_standby_feedback = on; ALTER SYS
 /// A standby keeps its copy only once the slot has passed the WAL and the catalog rows that it lacks.
 const ADVANCE: &str = r"\connect shop
     SELECT pg_log_standby_snapshot(); SELECT pg_replication_slot_advance('cdc', pg_current_wal_flush_lsn())";
-const RETAINED: &str = "SELECT restart_lsn, catalog_xmin FROM pg_replication_slots WHERE slot_name = 'cdc'";
+/// The first segment, because a standby may derive a `restart_lsn` of its own.
+const RETAINED: &str =
+    "SELECT div(restart_lsn - '0/0', 16777216), catalog_xmin FROM pg_replication_slots WHERE slot_name = 'cdc'";
 /// A second server on the source's only host.
 const START_STANDBY: &str = "set -e; cd /tmp; cat > standby.sh <<'END'
     pg_basebackup --dbname=dbname=postgres --pgdata=standby --tablespace-mapping=/srv/cold=/tmp/cold --write-recovery-conf \
