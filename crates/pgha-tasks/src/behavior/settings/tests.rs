@@ -68,7 +68,7 @@ fn a_synchronous_client_that_is_no_standby_is_found() {
     let script = r#"export PGHOST="$PWD" PGUSER=postgres; mkdir wal
         psql -c "ALTER SYSTEM SET synchronous_standby_names = barman" -c "SELECT pg_reload_conf()"
         PGAPPNAME=barman pg_receivewal --synchronous --no-loop -D wal >/dev/null 2>&1 &
-        timeout 60 psql -c "CREATE TABLE confirmed ()""#;
+        timeout 60 sh -c 'until psql -Atc "SELECT sync_state FROM pg_stat_replication" | grep -qx sync; do psql -c CHECKPOINT; done'"#;
     running.sh(script).unwrap();
     assert_eq!(super::read(&postmaster).unwrap().synchronous_consumers, ["barman"]);
 }
