@@ -8,7 +8,9 @@ use nix::sys::stat::{Mode, umask};
 use pgha_commands::adopt::survey::{DescribeHost, DescribePatroni, FindServer, LogIn};
 use pgha_commands::adopt::{Change, Inspect, IsDetached};
 use pgha_commands::behavior::outside::{Ask, Carry, Derive, Fetch};
-use pgha_commands::behavior::settings::{ParseSettings, ReadEnvironment, ReadSettings, RecallSource, RecordSource};
+use pgha_commands::behavior::settings::{
+    FindPaths, ParseSettings, ReadEnvironment, ReadSettings, RecallSource, RecordSource,
+};
 use pgha_commands::drill::Isolate;
 use pgha_commands::measure::Measure;
 use pgha_commands::{Failure, Request};
@@ -25,6 +27,7 @@ pub fn execute(name: &str) -> ExitCode {
         Change::NAME => serve(adopt::change),
         ReadSettings::NAME => serve(|ReadSettings(server)| settings::read(&server)),
         ReadEnvironment::NAME => serve(|ReadEnvironment(server)| settings::environment(&server)),
+        FindPaths::NAME => serve(|FindPaths(paths)| settings::find_paths(paths)),
         ParseSettings::NAME => serve(settings::parse),
         RecordSource::NAME => serve(|RecordSource(server)| settings::record(Path::new("/"), &server)),
         RecallSource::NAME => serve(|RecallSource| settings::recall(Path::new("/"))),

@@ -66,3 +66,19 @@ pub fn compare(before: Values, after: Values, host: &str) -> Vec<Difference> {
     };
     names.into_iter().filter_map(difference).collect()
 }
+
+/// The absolute paths in the operator's values, each with its variable. libpq's files are compared, and carried, by themselves.
+pub fn paths(variables: Values) -> BTreeSet<(String, String)> {
+    let mut paths = BTreeSet::new();
+    for (name, value) in of_operator(variables).into_iter().filter(|(name, _)| !name.starts_with("PG")) {
+        let parts = value.split(':').filter(|part| part.starts_with('/') && !USUAL_PATH.contains(part));
+        paths.extend(parts.map(|path| (name.clone(), path.to_owned())));
+    }
+    paths
+}
+
+/// This variable names a path that the old host has, and `host` lacks.
+pub fn missing_path(name: &str, host: &str) -> Difference {
+    let what = format!("the server's variable {} names a path that is missing on {host}", name.escape_debug());
+    Difference::new("environment", name, what, "copy what it names to each new host")
+}

@@ -106,6 +106,7 @@ fn the_operators_variables_are_compared_without_their_values() {
     assert_eq!(ports, [0, 1]);
     let before = values(&[("PATH", "/opt/bin:/bin"), ("SAME", "hunter1"), ("TOKEN", "hunter2")]);
     let after = values(&[("NEW", "hunter3"), ("SAME", "hunter1"), ("TOKEN", "hunter4")]);
+    assert_eq!(environment::paths(before.clone()), [("PATH".to_owned(), "/opt/bin".to_owned())].into());
     let found = environment::compare(before, after, "db1");
     let names: Vec<&str> = found.iter().map(|it| it.name.as_str()).collect();
     assert_eq!(names, ["environment:NEW", "environment:PATH", "environment:TOKEN"]);

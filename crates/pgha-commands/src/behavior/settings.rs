@@ -1,5 +1,7 @@
 //! The requests for a server's settings and environment. Their answers may contain secrets.
 
+use std::collections::BTreeSet;
+
 use pgha_behavior::settings::parameters::Question;
 use pgha_behavior::settings::{Server, Values};
 use serde::{Deserialize, Serialize};
@@ -23,6 +25,15 @@ pub struct ReadEnvironment(pub Postmaster);
 impl Request for ReadEnvironment {
     const NAME: &'static str = "behavior-read-environment";
     type Answer = Values;
+}
+
+/// Returns those of these paths that `postgres` can reach. Each follows the name of its variable.
+#[derive(Serialize, Deserialize)]
+pub struct FindPaths(pub BTreeSet<(String, String)>);
+
+impl Request for FindPaths {
+    const NAME: &'static str = "behavior-find-paths";
+    type Answer = BTreeSet<(String, String)>;
 }
 
 /// Lets PostgreSQL parse values, or tell its defaults. No server is needed.

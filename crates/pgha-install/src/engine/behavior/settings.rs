@@ -1,5 +1,6 @@
 //! Finds the parameters, the environment and the durability of a commit on each side of a move.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use pgha_behavior::Difference;
@@ -8,7 +9,7 @@ use pgha_behavior::settings::parameters::{Comparison, INHERITED, Side, from_envi
 use pgha_behavior::settings::{Server, Values, environment as variables};
 use pgha_client::Client;
 use pgha_commands::adopt::survey::{DescribePatroni, FindServer};
-use pgha_commands::behavior::settings::{ParseSettings, ReadSettings, RecallSource, RecordSource};
+use pgha_commands::behavior::settings::{FindPaths, ParseSettings, ReadSettings, RecallSource, RecordSource};
 use pgha_core::postgres::parameters::preload;
 use pgha_core::wire::{ClusterConfig, ClusterSettings};
 use pgha_inventory::model::{Cluster, Host};
@@ -32,6 +33,7 @@ pub(super) async fn differences(it: &Move<'_>) -> Result<Vec<Difference>, Failur
         remote.ask(STEP, &RecordSource(it.old.server.clone()), TIMEOUT).await?;
     }
     let (running, mut sides, mut all) = (environment::of_old(it).await?, Vec::new(), Vec::new());
+    let paths = remote.ask(STEP, &FindPaths(variables::paths(running.clone())), TIMEOUT).await?;
     for new in &it.new {
         let Some(side) = Box::pin(side(it, new, &old)).await? else { continue };
         let (mut before, after) = (running.clone(), environment::of_new(it, new).await?);
@@ -40,6 +42,9 @@ pub(super) async fn differences(it: &Move<'_>) -> Result<Vec<Difference>, Failur
             before.extend(after.clone());
         }
         all.extend(variables::compare(before, after, &side.host));
+        let found = new.remote.ask(STEP, &FindPaths(paths.clone()), TIMEOUT).await?;
+        let missing: BTreeSet<&String> = paths.difference(&found).map(|(name, _)| name).collect();
+        all.extend(missing.into_iter().map(|name| variables::missing_path(name, &side.host)));
         sides.push(side);
     }
     let comparison = Comparison { old: &old, sides: &sides, is_upgrade: it.kind == Kind::MajorUpgrade };

@@ -3,6 +3,7 @@
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -98,6 +99,10 @@ pub(crate) fn environment(postmaster: &Postmaster) -> Result<Values, Failure> {
     let all = text.split('\0').filter_map(|entry| entry.split_once('='));
     let others = all.filter(|(name, value)| *name != "LD_PRELOAD" || !value.ends_with("/libpgha.so"));
     Ok(others.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
+}
+
+pub(crate) fn find_paths(paths: BTreeSet<(String, String)>) -> Result<BTreeSet<(String, String)>, Failure> {
+    as_postgres(|| Ok(paths.into_iter().filter(|(_, path)| Path::new(path).exists()).collect()))
 }
 
 pub(crate) fn parse(request: ParseSettings) -> Result<Vec<(Question, String)>, Failure> {

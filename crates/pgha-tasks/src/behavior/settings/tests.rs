@@ -109,6 +109,9 @@ fn each_source_of_a_setting_counts_and_no_spelling_does() {
     assert_eq!(fs::metadata(super::record_file(root)).unwrap().permissions().mode() & 0o777, 0o600);
     let record = super::recall(root).unwrap().unwrap();
     assert_eq!(record.parameters, old.configured());
+    let paths = environment::paths(record.environment.clone());
+    let more = paths.iter().cloned().chain([("TNS_ADMIN".to_owned(), format!("{}/none", root.display()))]);
+    assert!(paths.len() == 1 && super::find_paths(more.collect()).unwrap() == paths, "{paths:?}");
     let variables = environment::of_operator(record.environment);
     assert!(variables.keys().eq(["PATH", "PGDATESTYLE", "TOKEN"]) && variables["TOKEN"] == "a b", "{variables:?}");
 }
