@@ -3,8 +3,8 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
+use aws_lc_rs::digest::{SHA256, digest};
 use serde::{Serialize, Serializer};
-use sha2::{Digest as _, Sha256};
 
 /// Bytes and their checksum.
 #[derive(Debug, Clone, schemars::JsonSchema)]
@@ -19,7 +19,7 @@ impl Content {
     pub fn new(bytes: impl Into<Arc<[u8]>>) -> Self {
         let bytes = bytes.into();
         let mut sum = String::with_capacity(64);
-        for byte in Sha256::digest(&bytes) {
+        for byte in digest(&SHA256, &bytes).as_ref() {
             let _infallible = write!(sum, "{byte:02x}");
         }
         Self { bytes, sum }

@@ -1,8 +1,8 @@
 //! The cluster's two CAs, and how their certificates are created.
 
+use aws_lc_rs::digest::{SHA256, digest};
 use jiff::{SignedDuration, Timestamp};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, KeyUsagePurpose};
-use sha2::{Digest as _, Sha256};
 
 use super::pair::Pair;
 use super::x509;
@@ -82,5 +82,5 @@ pub(super) fn is_generated(pem: &str) -> bool {
 
 /// A short digest that distinguishes one CA from another.
 pub(super) fn fingerprint(pem: &str) -> String {
-    Sha256::digest(pem).iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+    digest(&SHA256, pem.as_bytes()).as_ref().iter().take(8).map(|byte| format!("{byte:02x}")).collect()
 }

@@ -50,7 +50,7 @@ impl Access {
     /// Keeps it for the way back of an adoption in place, which cannot ask a running source.
     pub(crate) async fn record(&self, remote: &Remote<'_>) -> Result<(), Failure> {
         let script = format!(
-            "set -e; mkdir -p -m 755 $(dirname {RECORD}); umask 077; cat >{RECORD}.new; sync {RECORD}.new; mv {RECORD}.new {RECORD}"
+            "set -e; mkdir -p -m 755 $(dirname {RECORD}); umask 077; cat >{RECORD}.new; sync -d {RECORD}.new; mv {RECORD}.new {RECORD}"
         );
         let text = serde_json::to_vec(self).map_err(|error| remote.failure(STEP, error.to_string()))?;
         let output = Box::pin(remote.run(STEP, &script, &text, TIMEOUT)).await?;
