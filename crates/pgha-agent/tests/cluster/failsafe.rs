@@ -57,7 +57,11 @@ async fn a_standby_that_starts_before_its_first_promise_is_redirected_once() {
     let before = redirections(&mut world, &standby);
     // It must not request a promise yet.
     world.member(&primary).freeze_agent();
+    // An agent that has just read the leader's znode would start PostgreSQL with that upstream.
+    let outages = |world: &mut World| world.member(&standby).log().matches("not connected to ZooKeeper").count();
+    let earlier = outages(&mut world);
     world.stop_zookeeper();
+    wait_while!(outages(&mut world) == earlier, SOON, "{standby} still reads ZooKeeper\n{}", world.logs());
     world.member(&standby).kill_postmaster();
     await_answer(&mut world, &standby, "SHOW primary_conninfo", "").await;
     world.member(&primary).thaw_agent();
