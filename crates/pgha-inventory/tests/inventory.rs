@@ -1,6 +1,6 @@
 //! Every bad inventory in `tests/inventory` is refused with the text beside it; every example is taken.
 //!
-//! `UPDATE=1 cargo test -p pgha-inventory --test inventory` writes the texts anew.
+//! `UPDATE=1 cargo test -p pgha-inventory --test inventory` writes the texts again.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on says where")]
 

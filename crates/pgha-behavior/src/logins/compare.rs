@@ -27,8 +27,24 @@ pub struct Comparison<'a> {
     pub balancers: &'a [Balancer],
     /// The addresses of the cluster's hosts.
     pub hosts: &'a [IpAddr],
-    /// Whether pgha's lines for those hosts already apply on the old side, and may differ from the new side's.
-    pub has_own_lines: bool,
+    /// Where pgha's lines for those hosts apply.
+    pub own_lines: OwnLines,
+}
+
+/// The sides of a move that pgha manages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OwnLines {
+    /// An adoption.
+    New,
+    /// Its way back.
+    Old,
+    /// Any other move.
+    Both,
+}
+
+/// Whether a difference of [`Comparison::differences`] only takes logins away.
+pub fn is_narrower(difference: &Difference) -> bool {
+    difference.name.as_str().starts_with("login:narrower:")
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,20 +66,15 @@ struct Answer<'a> {
     method: Method<'a>,
     /// The text of the rule that decides; empty if none does.
     rule: &'a str,
-    /// Whether that rule keeps passwords out of a particular network.
-    is_barrier: bool,
 }
 
 impl<'a> Answer<'a> {
     fn of(rule: Option<&'a Rule>, password: Password) -> Self {
-        let Some(rule) = rule else { return Self::refusal() };
-        let is_bounded = matches!(&rule.address, Address::Networks(all) if all.iter().all(|it| it.prefix_len() > 0));
-        let is_barrier = is_bounded && matches!(rule.check, Check::Reject | Check::External(_));
-        Self { method: rule.method(password), rule: &rule.text, is_barrier }
+        rule.map_or_else(Self::refusal, |rule| Self { method: rule.method(password), rule: &rule.text })
     }
 
     fn refusal() -> Self {
-        Self { method: Method::refusal(), rule: "", is_barrier: false }
+        Self { method: Method::refusal(), rule: "" }
     }
 
     fn change(self, new: Answer<'_>) -> Option<Change> {
@@ -77,27 +88,35 @@ impl<'a> Answer<'a> {
 }
 
 impl<'a> Comparison<'a> {
-    /// One difference for each rule, port and direction.
+    /// One difference for each rule, port and direction, and one for all that the balancers' hosts gain with a password.
     pub fn differences(&self) -> Vec<Difference> {
         let poolers = self.balancers.iter().map(|it| it.pooler.as_ref().map_or(&[][..], |it| it.server.rules()));
         let lists: Vec<&[Rule]> = [self.old.rules(), self.new.rules()].into_iter().chain(poolers).collect();
-        let (clients, mut found) = (self.clients(&lists), BTreeMap::new());
+        let (clients, mut found, mut on_balancer) = (self.clients(&lists), BTreeMap::new(), None);
         for class in classes::logins(self.catalog, &lists) {
             for client in &clients {
                 let old = answer(self.old, 0, &class, *client);
                 for (port, new) in self.answers(&class, *client) {
                     let Some(change) = old.change(new) else { continue };
-                    if !self.is_exempt(port, change, class.login, *client, (old, new)) {
+                    if self.is_exempt(port, change, class.login, *client, (old, new)) {
+                        continue;
+                    }
+                    let example = || example(class.login, *client, old.method, new.method);
+                    if change == Change::Wider && self.is_balancer(*client) && !new.method.is_open() {
+                        on_balancer.get_or_insert_with(example);
+                    } else {
                         let rule = if change == Change::Wider { new.rule } else { old.rule };
-                        found
-                            .entry((change, port, rule))
-                            .or_insert_with(|| example(class.login, *client, old.method, new.method));
+                        found.entry((change, port, rule)).or_insert_with(example);
                     }
                 }
             }
         }
         let found = found.into_iter().map(|((change, port, rule), example)| difference(change, port, rule, &example));
-        found.chain(self.new_listeners()).collect()
+        found.chain(on_balancer.as_deref().map(wider_on_balancers)).chain(self.new_listeners()).collect()
+    }
+
+    fn is_balancer(&self, client: Client<'_>) -> bool {
+        client.transport != Transport::Socket && self.balancers.iter().any(|it| it.address == client.address)
     }
 
     fn clients(&self, lists: &[&'a [Rule]]) -> Vec<Client<'a>> {
@@ -172,19 +191,19 @@ impl<'a> Comparison<'a> {
         client: Client<'_>,
         (old, new): (Answer<'_>, Answer<'_>),
     ) -> bool {
-        let is_balancer = self.balancers.iter().any(|it| it.address == client.address);
+        let is_balancer = self.is_balancer(client);
         match port {
             // The agent logs in like this.
             Port::Postgres if client.transport == Transport::Socket => {
                 let is_agent = login.role.name == SUPERUSER && login.database.is_some();
                 is_agent && old.method.check == Check::Reject && new.method.check == Check::External("peer")
             }
-            _ if self.has_own_lines && self.hosts.contains(&client.address) => {
-                change != Change::Wider || !new.method.is_open()
+            // On the way back, the cluster's hosts get the logins that the source always gave them.
+            _ if self.own_lines != OwnLines::New && self.hosts.contains(&client.address) => {
+                change != Change::Wider || (self.own_lines == OwnLines::Old && !new.method.is_open())
             }
-            // PostgreSQL cannot tell a balancer's own programs from its clients. The source's standbys have become members.
-            Port::Postgres if change == Change::Wider => is_balancer && !new.method.is_open() && !old.is_barrier,
-            Port::Postgres => is_balancer && login.database.is_none(),
+            // The source's standbys have become members.
+            Port::Postgres => change != Change::Wider && is_balancer && login.database.is_none(),
             // A balancer's own programs get no more than directly, and replication has always connected directly.
             Port::Haproxy | Port::Pooler => {
                 is_balancer || client.address.is_loopback() || (login.database.is_none() && change == Change::Narrower)
@@ -231,6 +250,14 @@ fn example(login: Login<'_>, client: Client<'_>, old: Method<'_>, new: Method<'_
         Transport::Gss => format!("from {host} with GSSAPI encryption"),
     };
     format!("role {} to {target} {origin}: {old} now, {new} afterwards", login.role.name.escape_debug())
+}
+
+fn wider_on_balancers(example: &str) -> Difference {
+    let what = format!(
+        "programs on HAProxy's hosts get the rules of its clients, because PostgreSQL cannot tell them apart; for example, {example}"
+    );
+    let remedy = "put HAProxy on hosts that the source's rules already admit, such as those of the applications";
+    Difference::new("login", "wider:balancers", what, remedy)
 }
 
 fn difference(change: Change, port: Port, rule: &str, example: &str) -> Difference {

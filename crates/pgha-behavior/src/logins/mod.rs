@@ -13,7 +13,7 @@ mod server;
 mod tests;
 
 pub use catalog::{Catalog, Login, Role};
-pub use compare::Comparison;
+pub use compare::{Comparison, OwnLines, is_narrower};
 pub use grants::grants;
 pub use method::{Check, Password};
 pub use ports::{Balancer, Pooler};

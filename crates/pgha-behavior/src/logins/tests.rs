@@ -4,7 +4,7 @@ use ipnet::IpNet;
 use pgha_core::postgres::version::PgVersion;
 
 use super::{Catalog, Check, Client, Comparison, Login, Maps, Password, Reported, Role, Rule, Server, Transport};
-use super::{expand, grants};
+use super::{OwnLines, expand, grants};
 
 fn role(name: &str, password: Password, groups: &[&str]) -> Role {
     let groups = groups.iter().map(|it| (*it).to_owned()).collect();
@@ -41,7 +41,7 @@ fn server(text: &str) -> Server {
 /// Each as its name without the rule's part, and its text.
 fn compare(catalog: &Catalog, old: &Server, new: &Server) -> Vec<(String, String)> {
     let hosts = &["10.1.0.1".parse().unwrap()];
-    let differences = Comparison { catalog, old, new, balancers: &[], hosts, has_own_lines: false }.differences();
+    let differences = Comparison { catalog, old, new, balancers: &[], hosts, own_lines: OwnLines::New }.differences();
     differences.into_iter().map(|it| (it.name.as_str().split(':').nth(1).unwrap().to_owned(), it.what)).collect()
 }
 
@@ -94,6 +94,17 @@ fn the_same_rules_can_mean_something_else_on_the_new_side() {
         [directions(&mapped("www"), &mapped("www")), directions(&mapped("www"), &mapped("root"))],
         ["", "method"]
     );
+}
+
+#[test]
+fn a_host_of_the_cluster_gains_a_login_unnamed_only_on_the_way_back() {
+    let (catalog, hosts) = (&catalog(), &["10.1.0.1".parse().unwrap()]);
+    let count = |own_lines, method: &str| {
+        let (old, new) = (&server(""), &server(&format!("host all all 10.1.0.1/32 {method}")));
+        Comparison { catalog, old, new, balancers: &[], hosts, own_lines }.differences().len()
+    };
+    assert_eq!([OwnLines::New, OwnLines::Both, OwnLines::Old].map(|it| count(it, "md5")), [1, 1, 0]);
+    assert_eq!(count(OwnLines::Old, "trust"), 1);
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use futures_util::future::join_all;
 use pgha_behavior::Difference;
+use pgha_behavior::logins::is_narrower;
 use pgha_commands::adopt::survey::{FindServer, Postmaster};
 use pgha_inventory::model::{Cluster, Host};
 
@@ -48,11 +49,33 @@ impl Comparison<'_> {
         } else if all.is_empty() {
             return Ok(());
         }
-        let (events, refusal) = judge(all, acceptance, purpose);
-        for event in &events {
-            reporter.report(event);
-        }
-        refusal.map_or(Ok(()), Err)
+        report(all, acceptance, purpose, reporter)
+    }
+
+    /// Only the logins that the new side adds, which take effect as soon as it runs. It needs no packages on the new hosts.
+    pub(crate) async fn run_for_access(
+        &self,
+        purpose: Purpose,
+        acceptance: &Acceptance,
+        reporter: &Reporter,
+    ) -> Result<(), Failure> {
+        let (kind, version) = (self.kind, self.cluster.version);
+        let new = self.new.iter().map(|&(remote, manager)| New {
+            remote,
+            manager,
+            version,
+            bin_dir: self.cluster.bin_dir(remote.host),
+            standby: None,
+        });
+        let found = match Box::pin(old_side(self.old)).await {
+            Ok(old) => {
+                Box::pin(logins::differences(&Move { kind, old, new: new.collect(), carries: false, reporter })).await
+            }
+            Err(failure) => Err(failure),
+        };
+        let mut found = found.unwrap_or_else(|why| vec![unchecked("logins", &why)]);
+        found.retain(|it| !is_narrower(it));
+        if found.is_empty() { Ok(()) } else { report(found, acceptance, purpose, reporter) }
     }
 
     /// Only carries over the files, for servers that may need them to start. A comparison must follow.
@@ -111,6 +134,14 @@ impl Comparison<'_> {
         }
         topics.into_iter().flat_map(|(topic, found)| found.unwrap_or_else(|why| vec![unchecked(topic, &why)])).collect()
     }
+}
+
+fn report(all: Vec<Difference>, acceptance: &Acceptance, purpose: Purpose, reporter: &Reporter) -> Result<(), Failure> {
+    let (events, refusal) = judge(all, acceptance, purpose);
+    for event in &events {
+        reporter.report(event);
+    }
+    refusal.map_or(Ok(()), Err)
 }
 
 /// For `--plan`.

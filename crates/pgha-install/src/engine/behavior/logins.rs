@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use futures_util::future::try_join_all;
 use pgha_behavior::Difference;
-use pgha_behavior::logins::{Balancer, Comparison, Server};
+use pgha_behavior::logins::{Balancer, Comparison, OwnLines, Server};
 use pgha_inventory::model::Cluster;
 
 use super::sides::{Kind, Manager, Move, STEP};
@@ -42,9 +42,14 @@ pub(super) async fn differences(it: &Move<'_>) -> Result<Vec<Difference>, Failur
     let rules: Vec<_> = new.servers.iter().chain([&old]).flat_map(Server::rules).collect();
     let mut catalog = Box::pin(access::catalog(remote, &psql, rules)).await?;
     planned::remove_own_roles(&mut catalog, secrets);
-    let (hosts, has_own_lines) = (&planned::own_addresses(cluster), it.kind != Kind::Adoption);
+    let hosts = &planned::own_addresses(cluster);
+    let own_lines = match it.kind {
+        Kind::Adoption => OwnLines::New,
+        Kind::Return => OwnLines::Old,
+        _ => OwnLines::Both,
+    };
     let compare = |server: &Server| {
-        Comparison { catalog: &catalog, old: &old, new: server, balancers: &new.balancers, hosts, has_own_lines }
+        Comparison { catalog: &catalog, old: &old, new: server, balancers: &new.balancers, hosts, own_lines }
             .differences()
     };
     let mut found: Vec<Difference> = new.servers.iter().flat_map(compare).collect();

@@ -80,6 +80,9 @@ pub(super) trait Sides {
     /// Compares the behavior of `primary` with that of the other side. Fails if a difference stops the move.
     async fn compare(&self, primary: &str) -> Result<(), Failure>;
 
+    /// The same for the logins that the source gains by admitting the balancers, and that the new members admit as standbys.
+    async fn compare_access(&self, primary: &str) -> Result<(), Failure>;
+
     async fn run(&self, job: Job) -> Result<Outcome, CommandError>;
 
     /// A model needs no real time.

@@ -46,10 +46,13 @@ pub(crate) fn init(scene: &Scene<'_>) -> Result<String> {
 
 pub(crate) fn refusals(scene: &Scene<'_>) -> Result<String> {
     let text = fs::read_to_string(scene.controller.file(INVENTORY))?;
-    let mistakes = [
+    let mut mistakes = vec![
         ("adopt", "system_identifier", Value::from("7000000000000000001"), "7000000000000000001"),
         ("cluster", "postgres", Value::from(16), "version"),
     ];
+    if !scene.case.is_in_place() {
+        mistakes.push(("postgres", "hba", Value::from(vec!["host all all 0.0.0.0/0 md5"]), "login:wider:postgres"));
+    }
     without_changes(scene, || {
         for (section, key, value, reason) in mistakes {
             let mut inventory: Table = text.parse()?;
@@ -61,7 +64,7 @@ pub(crate) fn refusals(scene: &Scene<'_>) -> Result<String> {
         refused(scene.controller, &format!("{INVENTORY} --yes"), "pgha-install adopt")?;
         refused(scene.controller, &format!("adopt {INVENTORY} --finish --yes"), "--cutover")
     })?;
-    Ok("another system identifier, another version, a plain apply and an early --finish change no host".to_owned())
+    Ok("a mistaken inventory, a plain apply and an early --finish change no host".to_owned())
 }
 
 /// The source's own clients notice nothing.

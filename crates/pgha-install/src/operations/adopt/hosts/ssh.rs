@@ -65,6 +65,18 @@ impl Ssh<'_> {
         self.adoption.hosts.iter().filter_map(|it| Some((self.find(it.host.name.as_str()).ok()?.0, it))).collect()
     }
 
+    fn comparison(&self, primary: &str) -> Result<Comparison<'_>, Failure> {
+        let SiteHosts { cluster, secrets, remotes, .. } = self.site;
+        let own: Vec<Place<'_>> = members(remotes).map(|it| (it, Manager::Pgha { cluster, secrets })).collect();
+        let source: Vec<Place<'_>> =
+            self.sources().into_iter().map(|(it, entry)| (it, Manager::Source(entry))).collect();
+        let (kind, old, new) =
+            if self.goal == Goal::Back { (Kind::Return, own, source) } else { (Kind::Adoption, source, own) };
+        let old = old.into_iter().find(|(remote, _)| remote.name() == primary);
+        let old = old.ok_or_else(|| refusal(format!("the primary has moved to {primary}"), "run again"))?;
+        Ok(Comparison { kind, cluster, old, new })
+    }
+
     async fn source_primary(&self) -> Option<Place<'_>> {
         for (remote, entry) in self.sources() {
             if self.inspect(&remote.name()).await.is_ok_and(|state| state.activity == Activity::Primary) {
@@ -168,14 +180,7 @@ impl Sides for Ssh<'_> {
     }
 
     async fn compare(&self, primary: &str) -> Result<(), Failure> {
-        let (SiteHosts { cluster, secrets, remotes, .. }, options) = (self.site, &self.context.options);
-        let own: Vec<Place<'_>> = members(remotes).map(|it| (it, Manager::Pgha { cluster, secrets })).collect();
-        let source: Vec<Place<'_>> =
-            self.sources().into_iter().map(|(it, entry)| (it, Manager::Source(entry))).collect();
-        let (kind, old, new) =
-            if self.goal == Goal::Back { (Kind::Return, own, source) } else { (Kind::Adoption, source, own) };
-        let old = old.into_iter().find(|(remote, _)| remote.name() == primary);
-        let old = old.ok_or_else(|| refusal(format!("the primary has moved to {primary}"), "run again"))?;
+        let (comparison, options) = (self.comparison(primary)?, &self.context.options);
         let purpose = match self.goal {
             _ if options.read_only => Purpose::Plan,
             Goal::Prepare => Purpose::Preview,
@@ -183,7 +188,13 @@ impl Sides for Ssh<'_> {
         };
         // In place, the run has locked them all.
         let _locks = if self.beside.is_none() { self.lock_cluster().await? } else { Vec::new() };
-        Box::pin(Comparison { kind, cluster, old, new }.run(purpose, &options.acceptance, self.reporter)).await
+        Box::pin(comparison.run(purpose, &options.acceptance, self.reporter)).await
+    }
+
+    async fn compare_access(&self, primary: &str) -> Result<(), Failure> {
+        let (comparison, options) = (self.comparison(primary)?, &self.context.options);
+        let purpose = if options.read_only { Purpose::Plan } else { Purpose::Move };
+        Box::pin(comparison.run_for_access(purpose, &options.acceptance, self.reporter)).await
     }
 
     async fn run(&self, job: Job) -> Result<Outcome, CommandError> {

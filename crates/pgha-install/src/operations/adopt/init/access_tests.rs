@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use pgha_behavior::logins::{
-    Balancer, Catalog, Check, Client, Comparison, Login, Password, Reported, Role, Server, Transport,
+    Balancer, Catalog, Check, Client, Comparison, Login, OwnLines, Password, Reported, Role, Server, Transport,
 };
 use pgha_inventory::Tls;
 use pgha_inventory::model::Cluster;
@@ -16,6 +16,7 @@ use crate::host::access::Access;
 use crate::roles::access as planned;
 
 const PORTS: [&str; 3] = ["postgres", "haproxy", "pooler"];
+const BALANCERS: &str = "wider:balancers";
 /// One in each network of the rules here, and in what remains of it beside the narrower ones.
 const ADDRESSES: &str = "10.1.0.9 10.1.5.9 10.1.5.7 10.2.0.9 10.3.0.9 198.51.100.9 192.0.2.77 192.0.2.1 192.0.2.2 192.0.2.11 \
                          127.0.0.1 127.0.0.9 ::1 2001:db8:1::9 2001:db8:2::9 2001:db8:f::9";
@@ -98,7 +99,7 @@ impl Adopted {
     fn differences(&self) -> BTreeSet<String> {
         let Self { catalog, old, new, balancers, .. } = self;
         let hosts = &planned::own_addresses(&self.cluster);
-        let found = Comparison { catalog, old, new, balancers, hosts, has_own_lines: false }.differences();
+        let found = Comparison { catalog, old, new, balancers, hosts, own_lines: OwnLines::New }.differences();
         found.iter().map(|it| it.name.as_str().split(':').skip(1).take(2).collect::<Vec<_>>().join(":")).collect()
     }
 
@@ -139,13 +140,15 @@ impl Adopted {
                         let context =
                             format!("{case}: {login:?} {client:?} on {}: {old} became {}", PORTS[at], new[at]);
                         changed.insert(PORTS[at]);
+                        let is_external = matches!(old, Check::External(_));
                         // The balancer's host shares its clients' rules, but never goes without a password by that.
                         if client.address == balancer || (at > 0 && client.address.is_loopback()) {
                             balancer_gains |= at == 0 && new[at] > old;
                             assert!(at > 0 || new[at] != Check::Trust, "{context}");
+                            let gains = at == 0 && new[at] > old && !is_external;
+                            assert!(!gains || named.contains(BALANCERS), "{context}: {named:?}");
                             continue;
                         }
-                        let is_external = matches!(old, Check::External(_));
                         assert!(new[at] == Check::Reject || (new[at] < old && !is_external), "{context}");
                         let port = if new[at] == new[0] { PORTS[0] } else { PORTS[at] };
                         let is_exempt =
@@ -155,10 +158,10 @@ impl Adopted {
                 }
             }
         }
-        let is_expected = |name: &String| !name.starts_with("wider") || (balancer_gains && name == "wider:postgres");
+        let is_expected = |name: &String| !name.starts_with("wider") || (balancer_gains && name == BALANCERS);
         assert!(named.iter().all(is_expected), "{case}: {named:?}");
         // Only the comparison sees the Unix socket and the options of a method.
-        let is_real = |name: &String| changed.iter().any(|port| name.ends_with(port));
+        let is_real = |name: &String| name == BALANCERS || changed.iter().any(|port| name.ends_with(port));
         assert!(case.contains("clientcert") || named.iter().all(is_real), "{case}: {named:?}");
     }
 
@@ -218,7 +221,7 @@ fn generated_rules_are_never_widened() {
             [pick("ssl=on ssl=on ssl=off"), pick("- - - listen_addresses=0.0.0.0 listen_addresses=localhost")];
         let adopted = Adopted::new(&rules, &settings, seed % 2 == 0);
         adopted.check_all_logins(&format!("seed {seed}: {settings:?} {rules:?}"));
-        without_differences += usize::from(adopted.differences().is_empty());
+        without_differences += usize::from(adopted.differences().iter().all(|it| it == BALANCERS));
     }
     assert!((10..110).contains(&without_differences), "{without_differences}");
 }
@@ -239,5 +242,5 @@ fn an_inventory_with_clients_in_place_of_the_rules_is_wider() {
     let lines = planned::wanted_lines(cluster, &secrets);
     adopted.new = planned::member(cluster, &lines, &Access::default(), &[]);
     adopted.balancers = planned::balancers(cluster, &std::collections::BTreeMap::new());
-    assert_eq!(adopted.differences(), ["wider:postgres".to_owned()].into());
+    assert_eq!(adopted.differences(), [BALANCERS, "wider:postgres"].map(str::to_owned).into());
 }

@@ -66,8 +66,13 @@ impl<S: Sides> Engine<'_, S> {
             let is_ready = way == Way::InPlace || !now.site.members.is_empty();
             if tasks.contains(&Task::Compare) && is_ready && now.serving().is_some() {
                 self.compare(&now).await.map_err(fail)?;
+            } else if tasks[0] == Task::Prepare {
+                self.compare_access(&now).await.map_err(fail)?;
             }
             return Ok(Outcome::Planned(tasks.len()));
+        }
+        if tasks[0] == Task::Prepare {
+            self.compare_access(&now).await.map_err(fail)?;
         }
         if let Some(prompt) = prompt.filter(|_| !summary.warnings.is_empty()) {
             if !reporter.confirms(prompt, &summary.warnings) {
@@ -118,6 +123,10 @@ impl<S: Sides> Engine<'_, S> {
     async fn compare(&self, now: &Situation) -> Result<(), Failure> {
         let primary = now.serving().ok_or_else(|| refusal("no server is the primary", "run again"))?;
         self.sides.compare(primary).await
+    }
+
+    async fn compare_access(&self, now: &Situation) -> Result<(), Failure> {
+        self.sides.compare_access(&now.head()?.name).await
     }
 
     async fn perform(&self, task: Task) -> Result<(), Stop> {

@@ -150,6 +150,16 @@ async fn a_difference_stops_a_move_before_its_outage_and_never_one_that_is_past_
 }
 
 #[tokio::test]
+async fn wider_access_stops_an_adoption_before_it_changes_a_host() {
+    for (goal, has_patroni) in [(Goal::Prepare, true), (Goal::Cutover, false)] {
+        let start = World::new(Way::NewHosts, has_patroni);
+        let untouched = run(&start, Goal::Back, Fault::None).await.settled();
+        assert_eq!(run(&start, goal, Fault::WiderAccess).await.settled(), untouched);
+        assert_ne!(run(&start, goal, Fault::None).await.settled(), untouched);
+    }
+}
+
+#[tokio::test]
 async fn the_model_detects_swapped_steps() {
     use Task::{Attach, Detach, Return, Revive, Switch};
     let cases: [(_, _, _, &[Task], _); 2] = [

@@ -433,6 +433,8 @@ pub(super) enum Fault {
     FalseSwitchover,
     /// The comparison finds a difference that is not accepted.
     Difference,
+    /// The cluster admits a login that the source refuses.
+    WiderAccess,
 }
 
 pub(super) struct Model {
@@ -521,6 +523,10 @@ impl Sides for Model {
     async fn compare(&self, primary: &str) -> Result<(), Failure> {
         let node = SERVERS.iter().position(|it| *it == primary).unwrap_or(CLUSTER);
         self.command(|world| (world.nodes[node].writes() && self.fault != Fault::Difference).then_some(())).await
+    }
+
+    async fn compare_access(&self, _primary: &str) -> Result<(), Failure> {
+        self.command(|_| (self.fault != Fault::WiderAccess).then_some(())).await
     }
 
     async fn run(&self, job: Job) -> Result<Outcome, CommandError> {
