@@ -186,7 +186,7 @@ impl Adopted {
 #[test]
 fn common_sources_keep_their_logins_or_the_difference_is_named() {
     let cases: Vec<&str> = include_str!("recorded/access.txt").split("\n= ").skip(1).collect();
-    assert!(cases.len() >= 10);
+    assert!(cases.iter().filter(|case| case.contains("\n# After ")).count() >= 10);
     for case in cases {
         let (title, body) = case.split_once('\n').unwrap();
         let marked = |mark: &'static str| body.lines().filter_map(move |line| line.strip_prefix(mark));
