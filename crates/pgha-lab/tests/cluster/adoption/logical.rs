@@ -12,7 +12,7 @@ use crate::applications::guide::blocks;
 use crate::sites::layout::query;
 use crate::steps::{record, run};
 
-const GUIDE: &str = include_str!("../../../../../docs/guides/logical-migration.md");
+const GUIDE: &str = include_str!("../../../../../docs/guides/migration.md");
 /// It needs escaping in a connection string.
 const PASSWORD: &str = r"it's a \secret";
 /// Removes what an earlier run has left on the target.
@@ -45,7 +45,8 @@ pub(crate) fn guide(scene: &Scene<'_>) -> Result<String> {
     scene.sql(old, &format!("ALTER ROLE postgres PASSWORD $${PASSWORD}$$"))?;
     scene.sql(old, include_str!("fixtures/logical.sql"))?;
     let (source, target) = (scene.direct(old)?, scene.login("shop", new, BALANCER_PORT)?);
-    let (copy, switch) = GUIDE.split_once("## Stop the writes").context("the guide does not stop the writes")?;
+    let (copy, switch) =
+        procedure()?.split_once("### Stop the writes").context("the guide does not stop the writes")?;
 
     let writers = Workload::start(Settings::paced(source.clone()))?;
     blocks(copy, "sh").skip(1).try_for_each(|block| shell(scene, block))?;
@@ -70,9 +71,15 @@ pub(crate) fn guide(scene: &Scene<'_>) -> Result<String> {
     Ok(format!("0 of {rows} rows lost; roles, sequences and large objects work"))
 }
 
-/// Runs a block of the guide after its first one, which sets the shell up.
+/// The guide's last section, without the commands of an adoption.
+fn procedure() -> Result<&'static str> {
+    let (_, section) = GUIDE.split_once("\n## Logical replication\n").context("the guide lacks the section")?;
+    Ok(section)
+}
+
+/// Runs a block of the procedure after its first one, which sets the shell up.
 fn shell(scene: &Scene<'_>, block: &str) -> Result<()> {
-    let setup = blocks(GUIDE, "sh").next().filter(|setup| setup.contains("host=old.example.org "));
+    let setup = blocks(procedure()?, "sh").next().filter(|setup| setup.contains("host=old.example.org "));
     let setup = setup.context("the guide names another source")?.replace("old.example.org", scene.case.sources[0]);
     let script = quote(&format!("PGPASSWORD={}\n{setup}{block}", quote(PASSWORD)));
     let host = scene.host(scene.case.members[0])?;

@@ -13,7 +13,8 @@ use super::needs::{Needs, locale_key};
 use super::platform::Platform;
 
 /// The remedy for a source that pgha cannot stream from.
-pub(crate) const LOGICAL: &str = "move the data with logical replication (docs/guides/logical-migration.md)";
+pub(crate) const LOGICAL: &str =
+    "move the data with logical replication (docs/guides/migration.md#logical-replication)";
 
 /// Programs that could start or promote a server during the adoption.
 const OTHER_MANAGERS: [&str; 4] = ["pacemakerd", "pg_autoctl", "repmgrd", "stolon-keeper"];
