@@ -1,4 +1,7 @@
 //! Finds, in the output of `pg_waldump`, the records of unfinished transactions that no rollback undoes.
+//!
+//! `setval` and `DROP SUBSCRIPTION` are found only after the last replayed commit. A `setval` that its transaction follows
+//! with an insert looks like `nextval`, and stays in effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -148,7 +148,8 @@ impl Situation {
 
     fn back(&self) -> Result<Vec<Task>, Failure> {
         use UpgradePhase::{Released, Reverted, Reverting, Starting};
-        const CLONE: &str = "a clone from the old version's backups is the only way back (docs/guides/clone.md)";
+        const CLONE: &str = "a clone from the old version's backups is the only way back \
+                             (docs/guides/backup-and-restore.md#clone-a-cluster)";
         let Some(record) = self.record.as_ref().filter(|it| it.phase != UpgradePhase::Canceled) else {
             return Err(refusal("there is no major upgrade to revert", "see docs/guides/major-upgrade.md"));
         };

@@ -29,7 +29,7 @@ EXAMPLES
   pgha-install reclaim inventory.toml            all that clients do not notice
   pgha-install reclaim inventory.toml --reissue  also switch to the new CA
 
-See docs/guides/control-node.md.";
+See docs/guides/disaster-recovery.md#replace-the-control-node.";
 
 #[derive(Debug, Args)]
 pub(crate) struct ReclaimArgs {

@@ -23,7 +23,7 @@ EXAMPLES
   pgha-install recover inventory.toml db1 db2            recover without them
   pgha-install recover inventory.toml db1 db2 --readmit  add them again later
 
-See docs/guides/recover.md.";
+See docs/guides/disaster-recovery.md.";
 
 #[derive(Debug, Args)]
 pub(crate) struct RecoverArgs {

@@ -26,7 +26,7 @@ pub(crate) async fn run(
     let mut remaining = context.parse(&edit::without(&text, names)?).map_err(|error| {
         CommandError::Usage(format!(
             "the inventory is invalid without {}. Move their roles to other hosts in the inventory, and run `recover` again \
-             (see docs/guides/recover.md):\n{error}",
+             (see docs/guides/disaster-recovery.md):\n{error}",
             names.join(", ")
         ))
     })?;

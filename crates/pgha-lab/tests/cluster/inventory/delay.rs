@@ -11,7 +11,7 @@ use pgha_lab::wait::until;
 use crate::sections::{Group, Section};
 use crate::site::{Site, feed};
 
-const GUIDE: &str = include_str!("../../../../../docs/guides/delayed-standby.md");
+const GUIDE: &str = include_str!("../../../../../docs/guides/pitr.md");
 const DELAYED: &str = "db3";
 const DELAY: &str = "delay = \"1h\"";
 /// A file in the data directory, which a rewind or a clone would remove.
@@ -132,7 +132,8 @@ fn parameters(site: &Site<'_>) -> Result<String> {
 /// Gets a dropped table back with the commands of the guide.
 fn rescue(site: &Site<'_>) -> Result<String> {
     let ((primary, _), delayed) = (healthy(site)?, site.lab.host(DELAYED)?);
-    let blocks = GUIDE.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
+    let (_, section) = GUIDE.split_once("\n### Get data back\n").context("the guide lacks the section")?;
+    let blocks = section.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
     let [pause, next_record, replay, dump, load, resume, ..] = blocks.collect::<Vec<_>>()[..] else {
         anyhow::bail!("the guide has too few commands");
     };

@@ -137,7 +137,7 @@ pub(super) fn ensure_claimable(owner: Option<&Owner>, is_empty: bool, id: &str, 
     };
     bail!(
         "it belongs to another cluster ({evidence}), whose backups this one would expire. For a second cluster, choose \
-         another archive.s3.path; [clone] gives it the data (docs/guides/clone.md). \
+         another archive.s3.path; [clone] gives it the data (docs/guides/backup-and-restore.md#clone-a-cluster). \
          If every host of the owner is permanently lost, run `pgha-install INVENTORY \
          --take-over-repository`"
     )
