@@ -1,6 +1,6 @@
 //! A switchover or restart that is not forced interrupts no transaction through the pooler, and nothing stays drained.
 //!
-//! Source: docs/guides/switchover.md.
+//! Source: docs/guides/maintenance.md.
 
 use pgha_core::decide::action::Action;
 use pgha_core::diagnostics::reason::Reason;

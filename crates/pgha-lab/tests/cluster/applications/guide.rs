@@ -1,11 +1,8 @@
-//! The guides as a source of settings, commands and error messages, so that they cannot drift from what is tested.
+//! The guide as a source of settings, commands and error messages, so that it cannot drift from what is tested.
 
 use anyhow::{Context as _, Result};
 
-const GUIDE: &str = concat!(
-    include_str!("../../../../../docs/guides/applications.md"),
-    include_str!("../../../../../docs/guides/change-data-capture.md")
-);
+const GUIDE: &str = include_str!("../../../../../docs/guides/applications.md");
 
 pub(super) const CDC: &str = "Set up a consumer";
 

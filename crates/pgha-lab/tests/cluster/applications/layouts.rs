@@ -134,8 +134,8 @@ impl Layout {
         Ok(Scene { layout: self, login: quickstart.application(&cluster)?, quickstart, cluster })
     }
 
-    /// The clients that the layout moves quickly, and those that are quick only if they begin after the fault. The table in
-    /// `docs/guides/connecting.md` says the same.
+    /// The clients that the layout moves quickly, and those that are quick only if they begin after the fault.
+    /// `docs/guides/connecting.md` describes these limits.
     fn clients(self, fault: Fault) -> (Vec<&'static str>, &'static [&'static str]) {
         match (self, fault) {
             (Self::VirtualIp, _) => ([&LIBPQ[..], &JDBC].concat(), &[]),
