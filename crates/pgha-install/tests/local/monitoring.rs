@@ -105,9 +105,9 @@ fn each_alert_has_a_severity_tests_and_its_own_section_of_the_manual() {
         let severity =
             ["critical", "warning", "info"].into_iter().find(|it| rule.contains(&format!("severity: {it}\n")));
         assert!(rule.contains("summary: ") && rule.contains(&format!("/docs/guides/{link}\"\n")), "{name}");
-        assert!(guide.contains(&format!("\n### {name}\n")), "{name} has no section");
-        let row = format!("(#{}) | {} |", name.to_lowercase(), severity.unwrap());
-        assert!(guide.contains(&row), "{name} is not in the table");
+        let group = guide.split("\n## ").find(|group| group.contains(&format!("\n### {name}\n")));
+        let heading = group.and_then(|group| group.lines().next()).map(str::to_lowercase);
+        assert_eq!(heading.as_deref(), Some(severity.unwrap()), "{name} has no section under its severity");
         let is_quiet = |line: &str| line.contains(&format!("alertname: {name},")) && line.contains("exp_alerts: []");
         assert!(RULE_TESTS.lines().any(is_quiet) && RULE_TESTS.contains(&format!("{link}\n")), "{name} lacks a test");
     }
