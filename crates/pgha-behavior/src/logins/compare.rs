@@ -92,7 +92,7 @@ impl<'a> Comparison<'a> {
     pub fn differences(&self) -> Vec<Difference> {
         let poolers = self.balancers.iter().map(|it| it.pooler.as_ref().map_or(&[][..], |it| it.server.rules()));
         let lists: Vec<&[Rule]> = [self.old.rules(), self.new.rules()].into_iter().chain(poolers).collect();
-        let (clients, mut found, mut on_balancer) = (self.clients(&lists), BTreeMap::new(), None);
+        let (clients, mut found, mut on_balancer) = (self.clients(&lists), BTreeMap::new(), BTreeMap::new());
         for class in classes::logins(self.catalog, &lists) {
             for client in &clients {
                 let old = answer(self.old, 0, &class, *client);
@@ -103,7 +103,7 @@ impl<'a> Comparison<'a> {
                     }
                     let example = || example(class.login, *client, old.method, new.method);
                     if change == Change::Wider && self.is_balancer(*client) && !new.method.is_open() {
-                        on_balancer.get_or_insert_with(example);
+                        on_balancer.entry(new.rule).or_insert_with(example);
                     } else {
                         let rule = if change == Change::Wider { new.rule } else { old.rule };
                         found.entry((change, port, rule)).or_insert_with(example);
@@ -112,7 +112,7 @@ impl<'a> Comparison<'a> {
             }
         }
         let found = found.into_iter().map(|((change, port, rule), example)| difference(change, port, rule, &example));
-        found.chain(on_balancer.as_deref().map(wider_on_balancers)).chain(self.new_listeners()).collect()
+        found.chain(wider_on_balancers(&on_balancer)).chain(self.new_listeners()).collect()
     }
 
     fn is_balancer(&self, client: Client<'_>) -> bool {
@@ -252,12 +252,15 @@ fn example(login: Login<'_>, client: Client<'_>, old: Method<'_>, new: Method<'_
     format!("role {} to {target} {origin}: {old} now, {new} afterwards", login.role.name.escape_debug())
 }
 
-fn wider_on_balancers(example: &str) -> Difference {
+/// `examples` has one for each rule. Another set of rules gets another name, so that it must be accepted again.
+fn wider_on_balancers(examples: &BTreeMap<&str, String>) -> Option<Difference> {
+    let example = examples.values().next()?;
+    let rules = examples.keys().fold(0, |sum, rule| crc32c::crc32c_append(sum, rule.as_bytes()));
     let what = format!(
         "programs on HAProxy's hosts get the rules of its clients, because PostgreSQL cannot tell them apart; for example, {example}"
     );
     let remedy = "put HAProxy on hosts that the source's rules already admit, such as those of the applications";
-    Difference::new("login", "wider:balancers", what, remedy)
+    Some(Difference::new("login", &format!("wider:balancers:{rules:08x}"), what, remedy))
 }
 
 fn difference(change: Change, port: Port, rule: &str, example: &str) -> Difference {

@@ -57,6 +57,7 @@ pub(crate) fn major_upgrade(site: &Site<'_>) -> Result<String> {
 
 const AS_POSTGRES: &str = "runuser -u postgres -- env --chdir=/ PGDATA=/var/lib/pgsql/17/data /usr/pgsql-17/bin";
 const SOURCE_SETTINGS: &str = r#"set -e; cd /var/lib/pgsql/17/data; echo "listen_addresses = '*'" >> postgresql.conf
+    echo 'host all all 10.77.0.0/24 scram-sha-256' >> pg_hba.conf
     echo 'host replication replicator 10.77.0.0/24 scram-sha-256' >> pg_hba.conf"#;
 const START_SOURCE: &str = "systemctl enable --now postgresql-17";
 

@@ -95,11 +95,12 @@ pub(super) fn translate(
     }
     let has_ipv6 = postgres.interfaces.iter().any(|it| it.addr().is_ipv6() && !it.addr().is_loopback());
     let is_for_ipv6 = |line: &Line| match line.network() {
-        Some(network) if network.is_unbounded() => has_ipv6 && network.overlaps(Family::Ipv6.everywhere()),
+        Some(network) if network.is_unbounded() => network.overlaps(Family::Ipv6.everywhere()),
         Some(network) => Family::Ipv6.everywhere().contains(network),
-        None => has_ipv6,
+        None => true,
     };
-    let mut ipv6 = listen.serves(REMOTE_IPV6) && lines.iter().any(|line| line.is_remote() && is_for_ipv6(line));
+    let mut ipv6 =
+        has_ipv6 && listen.serves(REMOTE_IPV6) && lines.iter().any(|line| line.is_remote() && is_for_ipv6(line));
     // An exception for programs on the server itself must not open plaintext to the network.
     let allows_plaintext = !has_tls || lines.iter().any(|line| line.is_remote() && line.kind != "hostssl");
     let mut proxied = proxied(&lines, ipv6);

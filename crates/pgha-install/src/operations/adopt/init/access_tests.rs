@@ -233,6 +233,17 @@ fn a_rule_for_loopback_does_not_allow_plaintext_from_the_network() {
 }
 
 #[test]
+fn a_rule_for_ipv6_stays_without_effect_if_the_source_has_no_such_address() {
+    for (address, listens) in [("192.0.2.1/24", false), ("2001:db8:f::1/64", true)] {
+        let mut source = debian();
+        source.postgres.hba = ["host all all 10.1.0.0/16 md5", "host all all 2001:db8:1::/48 md5"].map(report).into();
+        source.postgres.interfaces = vec![address.parse().unwrap()];
+        set(&mut source, "listen_addresses", "*");
+        assert_eq!(init(vec![source], Some(new_host())).0.families.has_ipv6(), listens, "{address}");
+    }
+}
+
+#[test]
 fn an_inventory_with_clients_in_place_of_the_rules_is_wider() {
     let mut adopted = Adopted::new(&["local all all peer", "hostssl shop app 10.1.0.0/16 md5"], &[], false);
     let cluster = &mut adopted.cluster;
