@@ -26,7 +26,7 @@ pub(super) fn check(cluster: &Cluster, host: &Host, facts: &Facts, findings: &mu
                     format!("it connects to the other hosts from {source}, but they admit only {address}"),
                     format!(
                         "use {source} as `cluster_address` if it is permanent, or set {address} as the route's \
-                         preferred source address: see docs/guides/ipv6.md"
+                         preferred source address: see docs/guides/install.md#ipv6"
                     ),
                 );
             }

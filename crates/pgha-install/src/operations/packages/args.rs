@@ -24,7 +24,7 @@ EXAMPLES
   pgha-install packages inventory.toml --collect packages --debian 13
   pgha-install packages inventory.toml --collect packages --debian 12 --architecture arm64
 
-docs/guides/offline.md describes an installation without internet access.";
+docs/guides/install.md describes an installation without internet access.";
 
 #[derive(Debug, Args)]
 pub(crate) struct PackagesArgs {

@@ -34,7 +34,7 @@ pub(super) fn translate<'a>(
     let major = patroni.version.split('.').next().and_then(|major| major.parse::<u32>().ok());
     section.set_some("primary_role", major.is_some_and(|major| major < 4).then_some("master"));
     let what = "callbacks become hooks, with a timeout of 60s and without the environment of Patroni's unit";
-    notes.add(Kind::Difference, what, "compare the scripts with docs/guides/hooks.md");
+    notes.add(Kind::Difference, what, "compare the scripts with docs/guides/configuration.md#hooks");
     if !in_place {
         let remedy = "copy them beside the inventory and use relative paths; recreate the sudoers rules that they need";
         notes.add(Kind::Untranslated, "the scripts of [hooks] are not copied to the new hosts", remedy);
