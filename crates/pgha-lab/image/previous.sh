@@ -1,5 +1,5 @@
 #!/bin/sh
-# Fetches Debian 12's PostgreSQL for a Debian 13 root ($1), pinned as in docs/guides/debian-upgrade.md. Runs outside the root.
+# Fetches Debian 12's PostgreSQL for a Debian 13 root ($1), pinned as in docs/guides/major-upgrade.md. Runs outside the root.
 # The environment gives: previous (the directory for the packages).
 set -eu
 root=$1 previous=${previous:?}

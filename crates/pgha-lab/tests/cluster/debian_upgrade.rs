@@ -1,4 +1,4 @@
-//! docs/guides/debian-upgrade.md under load: from Debian 12 with PostgreSQL 15 to Debian 13 with 17.
+//! The move in docs/guides/major-upgrade.md under load: from Debian 12 with PostgreSQL 15 to Debian 13 with 17.
 
 use std::{fs, time::Duration};
 

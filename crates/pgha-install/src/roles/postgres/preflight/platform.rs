@@ -20,7 +20,7 @@ pub(super) fn check_glibc(cluster: &Cluster, known: &[(&Host, &Facts)], findings
             findings.remarks.push(format!("{}: {what}", host.name));
         } else {
             let help = "run the same distribution release on all members, or set `mixed_glibc = true` in [postgres] if you use \
-             only the \"C\" collation; to change the release, use a standby cluster (docs/guides/debian-upgrade.md)";
+             only the \"C\" collation; to change the release, use a standby cluster (docs/guides/major-upgrade.md)";
             findings.refuse(host, what, help);
         }
     }
