@@ -25,7 +25,7 @@ pub(crate) struct Options {
     /// Number of trials per fault
     #[arg(long, default_value_t = 1)]
     times: u32,
-    /// List the faults and exit
+    /// List the faults, with the behavior that each requires, and exit
     #[arg(long)]
     list: bool,
     /// Run one host as an emulated VM, and inject only the groups guest, watchdog and clock
@@ -42,7 +42,7 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     let chosen = chosen(options)?;
     if options.list {
         for fault in chosen {
-            println!("{:<36} {}", fault.slug, fault.name);
+            println!("{:<36} {}\n{:<36} {}", fault.slug, fault.name, "", fault.required);
         }
         return Ok(ExitCode::SUCCESS);
     }

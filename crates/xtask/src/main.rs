@@ -63,7 +63,7 @@ enum Task {
     Interrupt(interrupt::Options),
     /// Measure the write outage after each fault and the cost of each disturbance, for pgha and for Patroni
     Bench(bench::Options),
-    /// Generate the figures of the manual and the README from reports of `bench` or `faults`
+    /// Generate the figures of the manual and the README from reports of `bench`
     Publish(publish::Options),
     /// Build a Debian package and a tarball, with checksums
     Package(package::Options),

@@ -35,7 +35,7 @@ pub use self::{
     ensemble::await_zookeeper,
     fault::Fault,
     limits::{CONVERGED, MACHINE_TIMING},
-    outcome::{Outcome, reports_new_primary},
+    outcome::Outcome,
     report::{Entry, Report},
     scene::lead,
     separation::{await_separation, leave_zookeeper_alone},

@@ -2,15 +2,12 @@
 
 use std::fmt;
 
-use crate::{
-    cluster::DATABASES,
-    workload::{self, append, guarantees, probe},
-};
+use crate::workload::{self, append, guarantees, probe};
 
 /// The measurements of a trial that passed.
 #[derive(Debug, Clone, serde::Serialize)]
 pub struct Outcome {
-    /// How the cluster responded. See [`reports_new_primary`].
+    /// How the cluster responded.
     #[serde(rename = "told")]
     pub summary: String,
     /// The clients that insert rows.
@@ -23,14 +20,6 @@ pub struct Outcome {
     pub probe: probe::Report,
     /// Seconds from the end of the fault, with clients writing again, until the cluster was healthy.
     pub complete_after: f64,
-}
-
-/// Whether a summary reports that the fault changed the primary, which all faults put as `HOST took over`.
-///
-/// Comparing the primary before and after a trial would not do: some faults are prepared by a switchover, and after two
-/// failovers the first primary may be back.
-pub fn reports_new_primary(summary: &str) -> bool {
-    DATABASES.iter().any(|host| summary.contains(&format!("{host} took over")))
 }
 
 impl fmt::Display for Outcome {

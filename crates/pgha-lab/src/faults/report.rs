@@ -140,6 +140,63 @@ fn by_half_seconds(gaps: &[f64]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{
+        Error,
+        workload::{self, append, guarantees, probe},
+    };
+
+    fn outcome(summary: &str, longest_gap: f64) -> Outcome {
+        let workload = workload::Report {
+            acknowledged: 100,
+            lost: 0,
+            in_doubt: 0,
+            in_doubt_kept: 0,
+            refused: 0,
+            refused_kept: 0,
+            longest_gap,
+            longest_gap_at: 0.0,
+            first_error: None,
+            seconds: 9.0,
+        };
+        let appends = append::Report {
+            acknowledged: 10,
+            in_doubt: 0,
+            in_doubt_kept: 0,
+            refused: 0,
+            unconnected: 0,
+            reads: 0,
+            keys: 1,
+            anomalies: vec![],
+            violations: vec![],
+            first_error: None,
+            seconds: 9.0,
+        };
+        let probe = probe::Report { sightings: 1, overlaps: vec![] };
+        let guarantees = guarantees::Report { reads: 20, grants: 10, received: 4, ..guarantees::Report::default() };
+        Outcome { summary: summary.to_owned(), workload, appends, guarantees, probe, complete_after: 1.0 }
+    }
+
+    #[test]
+    fn passed_and_failed_trials_are_listed() {
+        let trial = |result| Entry::new(&crate::faults::power::FAULTS[0], 1.0, result);
+        let faults = vec![
+            trial(Ok(outcome("db2 took over", 1.5))),
+            trial(Ok(outcome("db3 took over", 2.5))),
+            trial(Err(Error::Broken("rows were lost:\n3".to_owned()))),
+        ];
+        let report = Report { faults };
+        assert!(!report.holds());
+        let text = report.markdown();
+        for part in [
+            "| power loss | 1.50 | none | 100 | 0 | 0 of 20 | 0 of 10 | 0 of 4 |",
+            "| db2 took over |\n",
+            "**failed**: ",
+            "rows were lost: 3 |\n",
+            "| power loss | 2 | 1.50 |",
+        ] {
+            assert!(text.contains(part), "no {part:?} in\n{text}");
+        }
+    }
 
     #[test]
     fn gaps_are_counted_by_half_seconds() {

@@ -1,10 +1,9 @@
-//! `cargo xtask publish`: generates the measured figures of the manual from reports of `bench` or `faults`.
+//! `cargo xtask publish`: generates the measured figures of the manual from reports of `bench`.
 //!
-//! Failed trials are published with their errors, and faults that were not run are listed as such.
+//! Failed trials are published with their errors.
 
 mod bench;
 mod disturbances;
-mod faults;
 mod markdown;
 
 use std::{
@@ -14,12 +13,11 @@ use std::{
     process::ExitCode,
 };
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use clap::Args;
 use serde::{Deserialize as _, de::DeserializeOwned};
 use serde_json::Value;
 
-use self::faults::Hosts;
 use crate::{
     durable,
     provenance::Provenance,
@@ -37,13 +35,11 @@ struct Place {
 const README: Place = Place { page: "README.md", heading: "# pgha" };
 const BENCHMARKS: Place = Place { page: "docs/benchmarks.md", heading: "## Results" };
 const DISTURBANCES: Place = Place { page: "docs/benchmarks.md", heading: "## Disturbances" };
-const FAULTS: Place = Place { page: "docs/internals/faults.md", heading: "## Results" };
-const MACHINE_FAULTS: Place = Place { page: "docs/internals/faults.md", heading: "## On a virtual machine" };
 
 /// The reports to publish.
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Directories with a report.json of `bench` or `faults`, such as target/bench. A later report replaces the same
+    /// Directories with a report.json of `bench`, such as target/bench. A later report replaces the same
     /// measurement of an earlier one. A table that none of them has stays unchanged
     #[arg(required = true)]
     directories: Vec<PathBuf>,
@@ -80,37 +76,23 @@ fn read(path: &Path) -> Result<String> {
 struct Reports {
     outages: (Vec<Provenance>, bench::Results),
     disturbances: (Vec<Provenance>, disturbances::Results),
-    faults: BTreeMap<Hosts, (Vec<Provenance>, faults::Results)>,
 }
 
 impl Reports {
     fn add(&mut self, json: &str) -> Result<()> {
         let json: Value = serde_json::from_str(json)?;
         ensure!(json["run"].is_object(), "it has no `run` object with command, commit and hardware; repeat the run");
-        if let Some(sides) = json["sides"].as_array() {
-            ensure!(json["peer"].is_string(), "it compares two builds of pgha; run without --baseline");
-            let has = |trials: &str| sides.iter().any(|side| side[trials][0].is_object());
-            ensure!(has("entries") || has("disturbances"), "it has no trial; repeat the run");
-            if has("entries") {
-                merge(&json, &mut self.outages, bench::Results::merge)?;
-            }
-            if has("disturbances") {
-                merge(&json, &mut self.disturbances, disturbances::Results::merge)?;
-            }
-            Ok(())
-        } else if json["faults"].is_array() {
-            for hosts in [Hosts::Containers, Hosts::VirtualMachine] {
-                let Document { run, results } = Document::deserialize(&json)?;
-                if let Some(results) = faults::Results::on(results, hosts)? {
-                    let (runs, all) = self.faults.entry(hosts).or_default();
-                    runs.push(run);
-                    all.merge(results);
-                }
-            }
-            Ok(())
-        } else {
-            bail!("it is not a report of `cargo xtask bench` or `cargo xtask faults`");
+        let sides = json["sides"].as_array().context("it is not a report of `cargo xtask bench`")?;
+        ensure!(json["peer"].is_string(), "it compares two builds of pgha; run without --baseline");
+        let has = |trials: &str| sides.iter().any(|side| side[trials][0].is_object());
+        ensure!(has("entries") || has("disturbances"), "it has no trial; repeat the run");
+        if has("entries") {
+            merge(&json, &mut self.outages, bench::Results::merge)?;
         }
+        if has("disturbances") {
+            merge(&json, &mut self.disturbances, disturbances::Results::merge)?;
+        }
+        Ok(())
     }
 
     /// The generated text of each place that the reports have results for.
@@ -124,10 +106,6 @@ impl Reports {
         let (runs, results) = &self.disturbances;
         if !runs.is_empty() {
             sections.push((DISTURBANCES, results.page(&list(runs))?));
-        }
-        for (hosts, (runs, results)) in &self.faults {
-            let place = if *hosts == Hosts::Containers { FAULTS } else { MACHINE_FAULTS };
-            sections.push((place, results.page(*hosts, &list(runs))));
         }
         Ok(sections)
     }

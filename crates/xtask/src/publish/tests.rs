@@ -4,16 +4,14 @@ use pgha_lab::{
     Error,
     bench::{self, Figures, Rest, SUBJECTS, Side, Usage},
     disturbances,
-    faults::{self, Outcome, PGHA},
+    faults::PGHA,
     peer::Profile,
-    workload::{self, append, guarantees, probe, sessions},
+    workload::sessions,
 };
 use serde::Serialize;
 use serde_json::json;
 
-use super::{
-    BENCHMARKS, DISTURBANCES, Document, FAULTS, MACHINE_FAULTS, Place, README, Reports, markdown, read, shell,
-};
+use super::{BENCHMARKS, DISTURBANCES, Document, Place, README, Reports, markdown, read, shell};
 
 fn publish(results: impl Serialize) -> anyhow::Result<Vec<(Place, String)>> {
     publish_all([results])
@@ -142,86 +140,18 @@ fn disturbances_of_separate_reports_fill_only_their_own_table() {
     assert_contains(page, &[row, "| 10 s | **failed** |", "for 10 s failed (pgha):\n\n    no primary"]);
 }
 
-fn outcome(summary: &str, longest_gap: f64) -> Outcome {
-    let workload = workload::Report {
-        acknowledged: 100,
-        lost: 0,
-        in_doubt: 0,
-        in_doubt_kept: 0,
-        refused: 0,
-        refused_kept: 0,
-        longest_gap,
-        longest_gap_at: 0.0,
-        first_error: None,
-        seconds: 9.0,
-    };
-    let appends = append::Report {
-        acknowledged: 10,
-        in_doubt: 0,
-        in_doubt_kept: 0,
-        refused: 0,
-        unconnected: 0,
-        reads: 0,
-        keys: 1,
-        anomalies: vec![],
-        violations: vec![],
-        first_error: None,
-        seconds: 9.0,
-    };
-    let probe = probe::Report { sightings: 1, overlaps: vec![] };
-    let guarantees = guarantees::Report { reads: 20, grants: 10, received: 4, ..guarantees::Report::default() };
-    Outcome { summary: summary.to_owned(), workload, appends, guarantees, probe, complete_after: 1.0 }
-}
-
-#[test]
-fn every_fault_is_listed_as_passed_failed_or_not_run() {
-    let trial = |slug: &str, result| faults::Entry::new(faults::all().find(|it| it.slug == slug).unwrap(), 1.0, result);
-    let faults = vec![
-        trial("power-loss", Ok(outcome("db2 took over after 1.0 s", 1.5))),
-        trial("agent-killed", Ok(outcome("db1 remained primary", 0.05))),
-        trial("flapping", Ok(outcome("db1 remained primary", 5.0))),
-        trial("flapping", Ok(outcome("db3 took over", 4.0))),
-        trial("watchdog", Ok(outcome("db2 took over", 2.0))),
-        trial("reboot", Ok(outcome("db2 took over", 1.0))),
-        trial("reboot", Err(Error::Broken("rows were lost:\n3".to_owned()))),
-    ];
-    let pages = publish(faults::Report { faults }).unwrap();
-    let [(FAULTS, page), (MACHINE_FAULTS, machine)] = &pages[..] else { panic!("{pages:?}") };
-    assert_contains(
-        page,
-        &[
-            "covered 4 of",
-            "5 of 6 trials passed, losing 0 of 500 acknowledged rows.\n",
-            "0 of 100 reads were stale, 0 of 50 advisory locks were granted twice, and the consumer alone had 0 of its 20 rows.\n\
-             **Failed: `reboot`.**",
-            "(`power-loss`) | 1.50 | yes | 0 |",
-            "(`agent-killed`) | 0.05 | no | 0 |",
-            "(`flapping`) | 5.00 | in 1 of 2 | 0 |",
-            "(`reboot`) | **failed** |",
-            "`reboot` failed:\n\n    rows were lost:\n    3\n",
-        ],
-    );
-    assert_contains(
-        machine,
-        &["1 of 1 trial passed", "(`watchdog`) | 2.00 | yes | 0 |", "(`clock-ahead`) | not run |"],
-    );
-    for fault in faults::all() {
-        assert_contains(if fault.machine { machine } else { page }, &[fault.slug, fault.required]);
-    }
-}
-
 #[test]
 fn other_reports_are_refused() {
     let refusal = |result: anyhow::Result<_>| result.map(drop::<Vec<_>>).unwrap_err().to_string();
     assert_contains(&Reports::default().add(r#"{"faults": []}"#).unwrap_err().to_string(), &["no `run` object"]);
     assert_contains(&refusal(publish(bench::Report::default())), &["--baseline"]);
-    assert_contains(&refusal(publish(json!({"faults": [{"slug": "gone"}]}))), &["no fault `gone`"]);
+    assert_contains(&refusal(publish(json!({"faults": [{"slug": "reboot"}]}))), &["not a report of"]);
     assert_contains(&refusal(publish(json!({"seed": 1, "faults": {"faults": []}}))), &["not a report of"]);
 }
 
 #[test]
 fn only_the_marked_section_of_each_page_is_replaced() {
-    for Place { page: name, heading } in [README, BENCHMARKS, DISTURBANCES, FAULTS, MACHINE_FAULTS] {
+    for Place { page: name, heading } in [README, BENCHMARKS, DISTURBANCES] {
         let page = read(&shell::root().join(name)).unwrap();
         let first = markdown::replace_section(&page, heading, "first section").unwrap();
         let second = markdown::replace_section(&first, heading, "second section").unwrap();

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt};
 
 /// What the clients did, and which of their answers were wrong.
-#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize)]
 pub struct Report {
     /// Rows that the driver reported as committed, also after a cancel request.
     pub acknowledged: usize,
