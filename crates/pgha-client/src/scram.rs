@@ -1,4 +1,6 @@
 //! Compares a password with a SCRAM verifier from `pg_authid`, without logging in.
+//!
+//! This needs the stored salt and iteration count; `postgres-protocol` only generates verifiers with a new salt.
 
 use std::num::NonZeroU32;
 

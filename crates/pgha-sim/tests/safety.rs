@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 use clap::ValueEnum;
 use pgha_sim::mutant::Mutant;
 
-/// What stands in backticks in the lines that begin so.
-fn named(page: &str, begin: &str) -> BTreeSet<String> {
-    let lines = page.lines().filter_map(|line| line.strip_prefix(begin));
-    lines.flat_map(|line| line.split('`').skip(1).step_by(2)).map(str::to_owned).collect()
+/// The names after `label` in the lines `- Code: …. Invariants: …. Mutants: ….`
+fn named(page: &str, label: &str) -> BTreeSet<String> {
+    let lists = page.lines().filter_map(|line| line.strip_prefix("- ")).flat_map(|line| line.split(". "));
+    let lists = lists.filter_map(|list| list.strip_prefix(label));
+    lists.flat_map(|list| list.split('`').skip(1).step_by(2)).map(str::to_owned).collect()
 }
 
 #[test]
@@ -18,11 +19,11 @@ fn the_argument_names_what_checks_it() {
     let page = std::fs::read_to_string(root.join("../../docs/internals/safety.md")).expect("docs/internals/safety.md");
     let mutants: BTreeSet<String> =
         Mutant::value_variants().iter().filter_map(|it| Some(it.to_possible_value()?.get_name().to_owned())).collect();
-    assert_eq!(named(&page, "- mutants "), mutants);
+    assert_eq!(named(&page, "Mutants: "), mutants);
     let files = std::fs::read_dir(root.join("src/invariant")).expect("the invariants");
     let names = files.filter_map(|file| Some(file.ok()?.path().file_stem()?.to_str()?.to_owned()));
     let invariants: BTreeSet<String> = names.filter(|name| name != "mod").collect();
-    assert_eq!(named(&page, "- checked by "), invariants);
+    assert_eq!(named(&page, "Invariants: "), invariants);
 }
 
 /// Every source file below a directory.
@@ -44,7 +45,8 @@ fn what_enforces_it_exists() {
         code.iter()
             .any(|(text, path)| defines(text, item.unwrap_or(name)) && owner.is_none_or(|it| is_in(it, text, path)))
     };
-    let mut missing = named(&page, "- enforced by ");
+    let mut missing = named(&page, "Code: ");
+    assert!(!missing.is_empty(), "no clause names its code");
     missing.retain(|name| !root.join(name).exists() && !exists(name));
     assert!(missing.is_empty(), "docs/internals/safety.md names {missing:?}");
 }

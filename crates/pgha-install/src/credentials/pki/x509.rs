@@ -112,7 +112,7 @@ pub(super) fn has_authority_key_identifier(pem: &str) -> bool {
     first(pem).is_some_and(|parsed| matches!(parsed.tbs_certificate.get::<AuthorityKeyIdentifier>(), Ok(Some(_))))
 }
 
-/// Prepares a CA for signing, from its certificate and key in PEM.
+/// Prepares a CA for signing, from its certificate and key in PEM. `rcgen` would need a second X.509 parser for this.
 pub(super) fn issuer(certificate: &str, key: &str) -> Result<Issuer<'static, KeyPair>, rcgen::Error> {
     let key = KeyPair::from_pem(key)?;
     let mut params = CertificateParams::default();
