@@ -71,7 +71,7 @@ pub(crate) fn render(request: &Request<'_>, layout: &Layout<'_>, schema: Option<
 {warnings}
 [cluster]
 name = {name}
-# The major version cannot be changed after the installation. {SHIPPED_VERSIONS};
+# The major version; `pgha-install upgrade --major` raises it later. {SHIPPED_VERSIONS};
 # other versions need the section [postgres.repository]. On other distributions, name the version that you have installed.
 postgres = {postgres}
 # Leader lease: "fast" (one rack), "balanced" or "wide" (several sites). `pgha-install check` measures what suits.
