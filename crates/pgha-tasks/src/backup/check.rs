@@ -1,6 +1,6 @@
 //! `pgha-agent backup check`: whether each repository has the files of its newest backup, and all WAL since its start.
 //!
-//! If not, it leaves a marker that the primary's agent reports. A new backup starts at the second run that finds the same problem:
+//! If not, it leaves a marker that the primary's agent reports. A new backup starts at the second run that finds the same gap:
 //! WAL can arrive out of order, and the installer starts the first backup itself. After the site's promotion, it starts at once.
 
 use std::fs;
@@ -25,13 +25,14 @@ use super::{site, state};
 /// Parallel archiving leaves a gap for a moment whenever a segment overtakes another.
 const REORDERING: Duration = Duration::from_secs(5);
 
-/// A backup that fails, or does not solve the problem, must not cause one backup after another.
+/// A backup that fails, or does not close the gap, must not cause one backup after another.
 const BETWEEN_BACKUPS: Duration = Duration::from_hours(1);
 
 /// The same after the site's promotion, when nothing since then can be restored.
 const BETWEEN_FIRST_BACKUPS: Duration = Duration::from_mins(5);
 
-struct Problem {
+/// What a repository lacks for a restore, and the backup that makes up for it.
+struct Gap {
     text: String,
     marker: Option<Marker>,
     remedy: BackupKind,
@@ -48,24 +49,24 @@ pub(super) async fn run(settings: &Settings, state_dir: &Path) -> anyhow::Result
 
 async fn check(settings: &Settings, repository: &Repository, state_dir: &Path) -> anyhow::Result<()> {
     let (pgbackrest, number) = (settings.pgbackrest(), repository.number);
-    let (gap, answered) = (state_dir.join("gap"), state_dir.join("answered"));
-    let previous = fs::read_to_string(&gap).ok();
+    let (gap_file, answered) = (state_dir.join("gap"), state_dir.join("answered"));
+    let previous = fs::read_to_string(&gap_file).ok();
     let stanza = settings.info(number).await?;
     owner::ensure_no_takeover(pgbackrest, number).await?;
     if let Some(timeline) = site::awaits_full_backup(settings, number).await {
         return Box::pin(after_promotion(settings, repository, &stanza, timeline, state_dir)).await;
     }
-    let problem = find_problem(pgbackrest, &stanza, number, previous.is_none()).await?;
-    let marker = problem.as_ref().and_then(|problem| problem.marker.as_ref());
+    let gap = find_gap(pgbackrest, &stanza, number, previous.is_none()).await?;
+    let marker = gap.as_ref().and_then(|gap| gap.marker.as_ref());
     log_failure("update the markers", mark(pgbackrest, number, marker).await);
     let unwritable = || format!("cannot write to {}", state_dir.display());
-    let Some(Problem { text, remedy, .. }) = problem else {
-        return files::remove(&gap).and_then(|()| files::remove(&answered)).with_context(unwritable);
+    let Some(Gap { text, remedy, .. }) = gap else {
+        return files::remove(&gap_file).and_then(|()| files::remove(&answered)).with_context(unwritable);
     };
     if previous.is_none_or(|previous| previous.trim_end() != text) {
         log(format_args!("repo{number}: {text}; checking again at the next run"));
         return fs::create_dir_all(state_dir)
-            .and_then(|()| fs::write(&gap, format!("{text}\n")))
+            .and_then(|()| fs::write(&gap_file, format!("{text}\n")))
             .with_context(unwritable);
     }
     if is_running(settings, &stanza)? {
@@ -116,16 +117,16 @@ async fn after_promotion(
     mark(settings.pgbackrest(), number, None).await
 }
 
-async fn find_problem(
+async fn find_gap(
     pgbackrest: Pgbackrest<'_>,
     stanza: &Stanza,
     number: u32,
     was_intact: bool,
-) -> anyhow::Result<Option<Problem>> {
+) -> anyhow::Result<Option<Gap>> {
     let Some(newest) = stanza.backups(number).last() else {
-        return Ok(Some(Problem { text: "there is no backup".to_owned(), marker: None, remedy: BackupKind::Full }));
+        return Ok(Some(Gap { text: "there is no backup".to_owned(), marker: None, remedy: BackupKind::Full }));
     };
-    let lacks = |missing: String, remedy| Problem {
+    let lacks = |missing: String, remedy| Gap {
         text: format!("the backup {} lacks {missing}", newest.label),
         marker: Some(Marker::Unrestorable { label: newest.label.clone(), missing }),
         remedy,
