@@ -37,6 +37,17 @@ pub enum PkiError {
         /// The requests.
         missing: Vec<String>,
     },
+    /// pgha cannot name an operator's CA as the issuer, so nobody could verify what it signs.
+    #[error(
+        "pgha cannot sign as the CA {}, because its subject repeats an attribute (as in DC=com, DC=example), joins several with \
+         `+`, or has an unusual string type: move {} away and run again, to get signing requests for the CA",
+        path.display(),
+        path.with_extension("key").display()
+    )]
+    UnwritableSubject {
+        /// The CA's certificate.
+        path: PathBuf,
+    },
     /// An earlier release has stored a host's certificate over a CA.
     #[error(
         "an earlier release has overwritten {} with the certificate of the host with that name, and no database host that could be \

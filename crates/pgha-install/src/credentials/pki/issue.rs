@@ -90,6 +90,9 @@ impl Pki {
                 pki.import_signed(authority, &ca.certificate, subjects, now)?;
                 continue;
             }
+            if x509::has_unwritable_subject(&ca.certificate) {
+                return Err(PkiError::UnwritableSubject { path: pki.file(authority) });
+            }
             let signed_by = fingerprint(&ca.certificate);
             // A damaged key must be reported before a certificate is needed.
             x509::issuer(&ca.certificate, &ca.key).map_err(crypto)?;

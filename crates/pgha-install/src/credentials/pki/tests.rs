@@ -107,6 +107,23 @@ fn an_external_ca_gets_signing_requests() {
     assert_eq!(missing.len(), 4);
 }
 
+#[test]
+fn a_ca_whose_subject_cannot_be_written_is_refused_until_its_key_is_moved_away() {
+    for subject in ["/DC=com/DC=example/CN=Root", "/O=Example+CN=Root"] {
+        let directory = tempfile::tempdir().unwrap();
+        let (inventory, cluster) = (directory.path().join("lab.toml"), cluster("10.0.0.1"));
+        let pki = inventory.with_extension("pki");
+        std::fs::create_dir(&pki).unwrap();
+        let mut openssl = Command::new("openssl");
+        openssl.args("req -x509 -newkey rsa:2048 -noenc -keyout ca.key -out ca.crt -subj".split(' ')).arg(subject);
+        assert!(openssl.current_dir(&pki).output().unwrap().status.success());
+        let load = || Pki::load(&inventory, &cluster, &certificates(&cluster));
+        assert!(matches!(load(), Err(PkiError::UnwritableSubject { .. })), "{subject}");
+        std::fs::remove_file(pki.join("ca.key")).unwrap();
+        assert!(matches!(load(), Err(PkiError::Unsigned { .. })), "{subject}");
+    }
+}
+
 /// Every kind of certificate that the roles declare.
 pub(super) fn kinds() -> Vec<CertificateKind> {
     certificates(&cluster("10.0.0.1")).into_iter().map(|subject| subject.kind).collect()

@@ -122,13 +122,22 @@ pub(super) fn issuer(certificate: &str, key: &str) -> Result<Issuer<'static, Key
     Ok(Issuer::new(params, key))
 }
 
-/// `None` for a subject with a multi-valued component, which `rcgen` cannot write.
+/// Whether a CA has a subject that `rcgen` cannot write as the issuer of a certificate.
+pub(super) fn has_unwritable_subject(ca: &str) -> bool {
+    first(ca).is_some_and(|parsed| subject(&parsed).is_none())
+}
+
+/// `None` for a subject that `rcgen` cannot write: it keeps one value per component, and one per attribute type.
 fn subject(certificate: &Certificate) -> Option<DistinguishedName> {
     let mut name = DistinguishedName::new();
     for component in &certificate.tbs_certificate.subject.0 {
         let [attribute] = component.0.as_slice() else { return None };
         let oid: Vec<u64> = attribute.oid.arcs().map(u64::from).collect();
-        name.push(DnType::from_oid(&oid), string(&attribute.value)?);
+        let kind = DnType::from_oid(&oid);
+        if name.get(&kind).is_some() {
+            return None;
+        }
+        name.push(kind, string(&attribute.value)?);
     }
     Some(name)
 }
@@ -165,6 +174,7 @@ mod tests {
         set_validity(&mut params, Timestamp::UNIX_EPOCH, "2126-03-04T05:06:07Z".parse().unwrap());
         let signed = params.signed_by(&KeyPair::generate().unwrap(), &issuer(&ca, &key).unwrap()).unwrap().pem();
         assert!(is_ca(&ca) && !is_ca(&signed));
+        assert!(!has_unwritable_subject(&ca));
         let chain = signed + &ca;
         let (host, ca) = (first(&chain).unwrap(), last(&chain).unwrap());
         assert_eq!(host.tbs_certificate.issuer, ca.tbs_certificate.subject);
