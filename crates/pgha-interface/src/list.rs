@@ -11,7 +11,7 @@ pub fn check(name: &str, current: impl IntoIterator<Item = impl Into<String>>) {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let path = root.join(format!("released/{name}.txt"));
     let current = current.into_iter().map(Into::into).collect();
-    if env::var_os("PGHA_BLESS").is_some_and(|value| value == "1") {
+    if is_blessing() {
         let text = blessed(&read(&path), &current, &read(&root.join("../../CHANGELOG.md")));
         fs::write(&path, text).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     }
@@ -19,7 +19,11 @@ pub fn check(name: &str, current: impl IntoIterator<Item = impl Into<String>>) {
     assert!(problems.is_empty(), "{}\n{problems}", path.display());
 }
 
-fn read(path: &Path) -> String {
+pub(crate) fn is_blessing() -> bool {
+    env::var_os("PGHA_BLESS").is_some_and(|value| value == "1")
+}
+
+pub(crate) fn read(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 

@@ -3,8 +3,8 @@
 //! Entries are paths: `a.b` is a key, `a[]` an array element, `a.*` any key of a map, `a=x` an enumerated value, and
 //! `a{kind=x}.b` a key of one variant of a tagged enum.
 
-use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
+use schemars::{JsonSchema, Schema};
 use serde_json::Value;
 
 /// Lists the keys of a JSON value.
@@ -33,8 +33,11 @@ pub fn output_keys<T: JsonSchema>() -> Vec<String> {
 }
 
 fn keys<T: JsonSchema>(settings: SchemaSettings) -> Vec<String> {
-    let generator = settings.with(|settings| settings.inline_subschemas = true).into_generator();
-    entries("", generator.into_root_schema_for::<T>().as_value())
+    entries("", inlined::<T>(settings).as_value())
+}
+
+pub(crate) fn inlined<T: JsonSchema>(settings: SchemaSettings) -> Schema {
+    settings.with(|settings| settings.inline_subschemas = true).into_generator().into_root_schema_for::<T>()
 }
 
 fn entries(path: &str, schema: &Value) -> Vec<String> {
@@ -64,6 +67,6 @@ fn entries(path: &str, schema: &Value) -> Vec<String> {
     found
 }
 
-fn join(path: &str, key: &str) -> String {
+pub(crate) fn join(path: &str, key: &str) -> String {
     if path.is_empty() { key.to_owned() } else { format!("{path}.{key}") }
 }

@@ -13,31 +13,32 @@ use super::schedule::{TimeOfDay, Weekday};
 pub struct S3Section {
     /// DNS name of the server, without scheme, port or bucket.
     pub endpoint: String,
-    /// Its HTTPS port.
+    /// Its HTTPS port. Default: `443`.
     pub port: Option<u16>,
-    /// The bucket's region.
+    /// The bucket's region. Default: `"us-east-1"`.
     pub region: Option<String>,
-    /// An existing bucket.
+    /// An existing bucket. A name with dots needs `uri_style = "path"` and pgBackRest 2.58.
     pub bucket: String,
-    /// The repository's directory in the bucket.
+    /// The repository's directory in the bucket. Default: `"/pgha"`.
     pub path: Option<String>,
-    /// Whether the bucket is part of the host name or of the path.
+    /// Whether the bucket is part of the URL's `"host"` or `"path"`.
     #[serde(default)]
     pub uri_style: UriStyle,
-    /// How pgBackRest gets its credentials.
+    /// `"shared"`: an access key from the secrets file. `"auto"`: the instance profile. `"web-id"`: a web identity
+    /// token. Default: `"shared"`.
     #[serde(default)]
     pub key_type: S3KeyType,
-    /// The IAM role: its name for `auto`, where it is optional, or its ARN for `web-id`.
+    /// The IAM role: its name for `"auto"` (optional), or its ARN for `"web-id"`.
     pub role: Option<String>,
-    /// For `web-id`: the file on each host that has the identity token.
+    /// The token on each host. Keep it current, and readable by `postgres`.
     pub token_file: Option<String>,
-    /// The CA certificate of the server, if the hosts do not trust it yet.
+    /// PEM file with the server's CA. Default: the hosts' trusted CAs.
     pub ca_file: Option<PathBuf>,
-    /// Whether WAL and backups are encrypted. Defaults to `archive.encrypt`, and otherwise to true for a new repository.
+    /// Encrypts this repository. Default: `archive.encrypt`, or `true` if it is new.
     pub encrypt: Option<bool>,
-    /// Number of full backups to retain, if it differs from `[archive]`.
+    /// Overrides `archive.keep_full`.
     pub keep_full: Option<u32>,
-    /// Number of days to keep restorable, if it differs from `[archive]`.
+    /// Overrides `archive.keep_days`.
     pub keep_days: Option<u32>,
 }
 
@@ -70,14 +71,14 @@ pub enum S3KeyType {
 #[derive(Debug, Clone, Default, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RestoreTestSection {
-    /// Whether the test runs on a schedule.
+    /// The test runs on a schedule. Default: `true`.
     pub enabled: Option<bool>,
-    /// The days on which it runs.
+    /// Its days. Default: `["Sun"]`.
     pub days: Option<BTreeSet<Weekday>>,
-    /// The time at which it starts.
+    /// Its start, in the members' time zone. Default: `"05:00"`.
     pub time: Option<TimeOfDay>,
-    /// A query that must succeed on the restored copy.
+    /// Runs on the copy as the superuser. An error, no rows, false or null fail the test.
     pub query: Option<String>,
-    /// The database of `query`.
+    /// The database of `query`. Default: `"postgres"`.
     pub database: Option<String>,
 }

@@ -16,9 +16,9 @@ use super::spanned::Spanned;
 pub struct CloneSection {
     /// Name of the source cluster.
     pub cluster: Spanned<String>,
-    /// The time to restore to, with a zone. Defaults to the end of the source's archive.
+    /// The time to restore to, as a string with a zone. Default: the end of its archive.
     pub time: Option<Spanned<String>>,
-    /// Section `[clone.s3]`: the source's `[archive.s3]`.
+    /// Its `[archive.s3]`, with an access key. `encrypt` defaults to `false`.
     pub s3: S3Section,
     /// SQL scripts that run before any client connects, by database.
     #[serde(default)]

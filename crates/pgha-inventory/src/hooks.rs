@@ -15,24 +15,24 @@ pub const SCRIPT_DIRECTORY: &str = "/usr/local/lib/pgha/hooks";
 #[derive(Debug, Clone, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HooksSection {
-    /// The command to run when PostgreSQL has started. A relative path is a script beside the inventory.
+    /// Runs when PostgreSQL has started.
     pub on_start: Option<Spanned<String>>,
-    /// The command to run when PostgreSQL has stopped.
+    /// Runs when PostgreSQL has stopped.
     pub on_stop: Option<Spanned<String>>,
-    /// The command to run when PostgreSQL has restarted in the same role.
+    /// Runs after a restart in the same role.
     pub on_restart: Option<Spanned<String>>,
-    /// The command to run when PostgreSQL has reloaded its configuration.
+    /// Runs after a reload.
     pub on_reload: Option<Spanned<String>>,
-    /// The command to run when the member was promoted or demoted.
+    /// Runs after a promotion or demotion.
     pub on_role_change: Option<Spanned<String>>,
-    /// After how long a hook is killed: "1s" to "1h".
+    /// A hook that runs longer is killed; up to `"1h"`. Default: `"60s"`.
     pub timeout: Option<Spanned<String>>,
-    /// The role that hooks get on a primary: "master" for scripts that were written for Patroni 3 or earlier.
+    /// The role argument on a primary: `"primary"`, or `"master"` as in Patroni 3.
     #[serde(default)]
     pub primary_role: PrimaryRole,
     /// Refused: a failover never waits for a script.
     pub pre_promote: Option<Spanned<String>>,
-    /// Refused: stopping PostgreSQL never waits for a script.
+    /// Refused: a shutdown never waits for a script.
     pub before_stop: Option<Spanned<String>>,
 }
 

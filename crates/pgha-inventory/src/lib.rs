@@ -5,7 +5,8 @@
 //! ```
 //!
 //! A new key is a field in `schema.rs`, its check and default in the file of its section in `validate/`, and a field in
-//! `model.rs`.
+//! `model.rs`. The first field's doc comment becomes its row in `docs/reference/inventory.md`; end it with
+//! `Default: TEXT.` if validation supplies one.
 
 #![forbid(unsafe_code)]
 

@@ -11,30 +11,30 @@ use super::spanned::Spanned;
 #[derive(Debug, Clone, Default, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PoolerSection {
-    /// Pooled port that always reaches the primary.
+    /// Leads to the primary. Default: `6432`.
     pub port: Option<Spanned<u16>>,
-    /// Pooled port that reaches the standbys.
+    /// Leads to the standbys, or else the primary. Default: `6433`.
     pub read_port: Option<Spanned<u16>>,
-    /// HAProxy's port on which agents drain the pooler before they stop PostgreSQL.
+    /// HAProxy's port on which agents drain the pooler. Default: `6434`.
     pub drain_port: Option<Spanned<u16>>,
-    /// How long a switchover or restart waits for a pooled transaction, in milliseconds.
+    /// How long a switchover or restart waits for a transaction: 100 to 8000. Default: `3000`.
     pub drain_timeout_ms: Option<Spanned<u64>>,
-    /// Number of client connections that each pooled port of a balancer accepts.
+    /// Clients per port and balancer, up to 200000. Default: `10000`.
     pub max_client_conn: Option<Spanned<u32>>,
-    /// The most server connections per database on each balancer's `port`. By default only `max_connections` limits them.
+    /// Server connections per database and balancer behind `port`. Default: no limit.
     pub pool_size: Option<Spanned<u32>>,
-    /// The same for each balancer's `read_port`.
+    /// The same behind `read_port`. Default: no limit.
     pub read_pool_size: Option<Spanned<u32>>,
-    /// Number of pools among which a pooler's share of `max_connections` is divided, until the pools grow on demand.
+    /// A pool starts with its share of `max_connections` divided by this. Default: `2`.
     pub busy_roles: Option<Spanned<u32>>,
-    /// The roles that may log in on the pooled ports.
+    /// The roles that may log in. Default: depends on PgBouncer's version.
     pub roles: Option<Spanned<Vec<String>>>,
-    /// Allows transaction pooling for several roles with a PgBouncer in which one of them can run SQL as another.
+    /// Allows several roles with a PgBouncer in which one can run SQL as another.
     #[serde(default)]
     pub roles_trust_each_other: bool,
-    /// Databases whose clients keep a server connection until they disconnect.
+    /// Databases with session pooling.
     pub session_databases: Option<Vec<Spanned<String>>>,
-    /// Seconds after which pooled connections to an unreachable standby are closed, if another member can serve.
+    /// Seconds until connections to an unreachable standby are closed, up to 60. Default: as on the direct port.
     pub lost_standby_timeout: Option<Spanned<u32>>,
     /// Further settings of `pgbouncer.ini`.
     #[serde(default)]

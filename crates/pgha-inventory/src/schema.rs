@@ -69,39 +69,40 @@ pub struct Inventory {
 #[derive(Debug, Clone, Default, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterSection {
-    /// Name of the cluster; part of every znode path and the name of the archive's stanza.
+    /// Name of the cluster and of its pgBackRest stanza; not `global`. Default: `"main"`.
     pub name: Option<Spanned<String>>,
-    /// The timing profile, which determines how fast a failover is.
+    /// How fast a failover is: `"fast"`, `"balanced"` or `"wide"`.
     #[serde(default)]
     pub timing: Profile,
-    /// For how many seconds an unresponsive primary is waited for before a failover: 0 to 60.
+    /// Seconds to wait for an unresponsive primary, up to 60. Default: `0`.
     pub failover_delay: Option<Spanned<u16>>,
-    /// Whether commits wait for a standby. The default is strict with three or more members.
+    /// Replication mode: `"on"`, `"strict"`, `"quorum"` or `"off"`. Default: `"strict"` with three or more members,
+    /// else `"on"`.
     pub synchronous: Option<Synchronous>,
-    /// For how many standbys a commit waits, if that many are available. Defaults to 1.
+    /// Standbys that a commit waits for, if that many are available. Default: `1`.
     pub synchronous_node_count: Option<NonZeroU8>,
-    /// Failsafe mode: whether a primary keeps running without ZooKeeper while all members promise not to take over.
+    /// The primary keeps running without ZooKeeper while it reaches all members. Default: `true`.
     pub failsafe: Option<bool>,
-    /// Major version of PostgreSQL.
+    /// PostgreSQL's major version. Default: `15`.
     // The parser takes any number, so that validation can explain which versions are supported.
     #[schemars(extend("enum" = PgVersion::ALL))]
     pub postgres: Option<Spanned<u16>>,
-    /// TCP port of PostgreSQL.
+    /// PostgreSQL's port. Default: `5432`.
     pub port: Option<Spanned<u16>>,
-    /// Whether a primary needs the kernel watchdog.
+    /// `"automatic"` uses the kernel watchdog if it works, `"required"` promotes no member without it, and `"off"`
+    /// disables it.
     #[serde(default)]
     pub watchdog: WatchdogMode,
-    /// The watchdog device of the database hosts.
+    /// The installer loads `softdog` if this is missing. Default: `"/dev/watchdog"`.
     pub watchdog_device: Option<Spanned<String>>,
-    /// Whether a firewall admits only the connections that the roles need.
+    /// Installs nftables rules for pgha's ports. Default: `false`.
     pub firewall: Option<Spanned<bool>>,
-    /// Whether the services also listen on IPv6. By default they do if the hosts' cluster addresses are IPv6 addresses.
+    /// The services also listen on IPv6. Default: `true` with IPv6 cluster addresses.
     pub ipv6: Option<Spanned<bool>>,
-    /// OS users, or groups prefixed with `%`, that may manage the cluster with `sudo`. The rule grants nothing else.
+    /// OS users, or `%groups`, that get limited `sudo` rights.
     #[serde(default)]
     pub operators: Vec<Spanned<String>>,
-    /// A directory on the control node, written by `pgha-install packages --collect`. The hosts install from it instead of
-    /// their own package sources.
+    /// The hosts install from this output of `pgha-install packages --collect`.
     pub package_directory: Option<PathBuf>,
 }
 
@@ -124,17 +125,17 @@ pub enum Synchronous {
 #[derive(Debug, Clone, Default, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SshSection {
-    /// Login name.
+    /// Login name. Default: `$USER`.
     pub user: Option<Spanned<String>>,
-    /// TCP port.
+    /// SSH port. Default: `22`.
     pub port: Option<Spanned<u16>>,
-    /// Private key file.
+    /// Private key file. Default: ssh-agent, then the usual files in `~/.ssh`.
     pub key: Option<PathBuf>,
-    /// The `known_hosts` file.
+    /// Host key file, for all hosts. Default: `"~/.ssh/known_hosts"`.
     pub known_hosts: Option<PathBuf>,
-    /// Whether commands go through `sudo`.
+    /// Runs commands through `sudo`. Default: `true` except for root.
     pub sudo: Option<bool>,
-    /// Jump hosts in the syntax of `ssh -J`: a comma-separated list of `[USER@]HOST[:PORT]`.
+    /// Up to 8 jump hosts as for `ssh -J`, or `"none"`.
     pub jump: Option<Spanned<String>>,
 }
 
@@ -144,23 +145,25 @@ pub struct SshSection {
 pub enum ArchiveSection {
     /// pgBackRest repositories, on the hosts with the role `archive` or in an object store.
     Pgbackrest {
-        /// Number of full backups to retain, instead of `keep_days`.
+        /// Full backups to retain, instead of `keep_days`.
         keep_full: Option<u32>,
-        /// Whether WAL and backups are encrypted.
+        /// Encrypts with `repository_passphrase` from the secrets file. An existing repository cannot be converted.
+        /// Default: `false`.
         encrypt: Option<bool>,
-        /// Number of days to keep restorable.
+        /// Days to keep restorable. Default: `7`.
         keep_days: Option<u32>,
-        /// Number of differential backups to retain.
+        /// Differential backups to retain, counting full ones too. Default: all.
         keep_diff: Option<u32>,
-        /// The times at which backups start every day.
+        /// Daily start times in the archive host's time zone, such as `["01:00", "13:00"]`. Default: between 02:30 and
+        /// 03:00.
         schedule: Option<BTreeSet<TimeOfDay>>,
-        /// The days of full backups.
+        /// Days of full backups. Default: `["Sun"]`.
         full_on: Option<BTreeSet<Weekday>>,
-        /// Number of processes that archive WAL.
+        /// Processes that archive WAL, up to 32. Default: `4`.
         processes: Option<u8>,
-        /// Whether each archive host has a repository on its own disk.
+        /// Each `archive` host has a repository on its disk. `false` needs `[archive.s3]`. Default: `true`.
         local: Option<bool>,
-        /// Whether another host gets a repository if the inventory names only one, on a host.
+        /// Another host gets a repository if there is only one, on a host. Default: `true`.
         second_repository: Option<bool>,
         /// Section `[archive.s3]`.
         s3: Option<Box<S3Section>>,
@@ -170,7 +173,7 @@ pub enum ArchiveSection {
     },
     /// A directory that every database host mounts.
     Directory {
-        /// The directory.
+        /// The directory, for WAL only. Mount it before the first run.
         path: PathBuf,
     },
 }
@@ -179,15 +182,15 @@ pub enum ArchiveSection {
 #[derive(Debug, Clone, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AdoptSection {
-    /// The system identifier of the source, as text.
+    /// The source's system identifier, in quotes.
     pub system_identifier: Spanned<String>,
-    /// What starts and stops the source's servers.
+    /// `"patroni"`, `"debian"` for `pg_ctlcluster`, or `"systemd"` for another unit.
     pub manager: Manager,
-    /// Whether the source accepts TLS. Defaults to `true`.
+    /// Members use TLS to the source. Default: `true`.
     pub tls: Option<bool>,
-    /// Whether new hosts verify the source's certificate. Defaults to `true`.
+    /// New hosts verify the source's certificate. Default: `true`.
     pub verify_certificate: Option<bool>,
-    /// Set by `adopt --finish`. The section then has no effect.
+    /// Set by `adopt --finish`. You can then remove the section.
     #[serde(default)]
     pub finished: bool,
     /// Entries `[[adopt.hosts]]`: all servers of the source.
@@ -211,21 +214,21 @@ pub enum Manager {
 #[derive(Debug, Clone, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SourceHostSection {
-    /// Address for SSH, and the default of `cluster_address`.
+    /// Address for SSH.
     pub address: Spanned<String>,
-    /// The IP address under which the cluster's hosts reach it.
+    /// Address for the cluster's hosts. Default: `address`.
     pub cluster_address: Option<Spanned<String>>,
-    /// TCP port of PostgreSQL. Defaults to 5432.
+    /// PostgreSQL's port. Default: `5432`.
     pub port: Option<Spanned<u16>>,
     /// The data directory.
     pub data_dir: Spanned<String>,
     /// The path of `postgresql.conf`.
     pub config_file: Spanned<String>,
-    /// The systemd unit of the manager.
+    /// The manager's systemd unit.
     pub unit: Spanned<String>,
-    /// The path of Patroni's configuration file.
+    /// Patroni's configuration file; required with Patroni.
     pub patroni_config: Option<Spanned<String>>,
-    /// SSH settings of this host alone. In place, those of the member apply.
+    /// Overrides `[ssh]`. In place, the member's settings apply.
     #[serde(default)]
     pub ssh: SshSection,
 }
@@ -234,30 +237,30 @@ pub struct SourceHostSection {
 #[derive(Debug, Clone, Default, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HaproxySection {
-    /// Port that always reaches the primary.
+    /// Leads to the primary. On a host with PostgreSQL, use 5000. Default: `5432`.
     pub port: Option<Spanned<u16>>,
-    /// Port that reaches the standbys.
+    /// Leads to the standbys, or else the primary. Default: `5433`.
     pub read_port: Option<Spanned<u16>>,
-    /// Port of the statistics page.
+    /// Port of the statistics page. Default: `7000`.
     pub stats_port: Option<Spanned<u16>>,
-    /// Networks that may open the statistics page, which also requires a password.
+    /// Networks that may open the statistics page, besides loopback. Default: RFC 1918 and `fc00::/7`.
     pub stats_networks: Option<Spanned<Vec<String>>>,
-    /// Whether the statistics page is served over HTTPS.
+    /// The statistics page uses HTTPS. Default: `true`.
     pub stats_tls: Option<bool>,
-    /// Timeout for idle sessions.
+    /// Closes sessions without traffic, even during a long statement or `LISTEN`. Default: `"off"`.
     pub idle_timeout: Option<TimeLimit>,
-    /// The replication lag above which a standby gets no new sessions.
+    /// A standby that lags more gets no new sessions. Can be `"off"`. Default: `"20s"`.
     pub max_read_lag: Option<TimeLimit>,
-    /// How readers are distributed over the standbys.
+    /// `"leastconn"`, or `"source"` for one standby per client address.
     #[serde(default)]
     pub read_balance: ReadBalance,
-    /// Whether each application runs on a host with the role `haproxy`, and connects to that balancer at 127.0.0.1.
+    /// Each application uses the balancer on its own host. Excludes `virtual_ip`. Default: `false`.
     pub local: Option<Spanned<bool>>,
-    /// An unused IP address in the balancers' subnet, which keepalived keeps on a healthy balancer.
+    /// An unused address that follows a healthy balancer.
     pub virtual_ip: Option<Spanned<String>>,
-    /// The network interface for `virtual_ip`. Defaults to the one whose subnet contains the address.
+    /// The interface for `virtual_ip`, on all balancers. Default: the one in its subnet.
     pub virtual_ip_interface: Option<Spanned<String>>,
-    /// The VRRP router ID, from 1 to 255. Defaults to the last byte of `virtual_ip`.
+    /// VRRP router ID, from 1 to 255; unique in the network. Default: the address's last byte.
     pub virtual_ip_router_id: Option<Spanned<u32>>,
 }
 
@@ -276,7 +279,7 @@ pub enum ReadBalance {
 #[derive(Debug, Clone, Default, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ZookeeperSection {
-    /// Has no effect: ZooKeeper always requires TLS.
+    /// Has no effect: the only value is `"require"`.
     pub tls: Option<ZookeeperTls>,
 }
 
@@ -292,11 +295,13 @@ pub enum ZookeeperTls {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct RestSection {
-    /// Which requests other hosts may send without TLS.
+    /// What other hosts may request over plain HTTP: `"nothing"`, health `"checks"` or `"everything"`. Default:
+    /// `"nothing"`.
     pub clear: Option<Clear>,
-    /// Whether clients need a certificate.
+    /// `"optional"`: clients need a password or a certificate. `"required"`: a certificate. `"none"`: **any client may
+    /// read the status**.
     pub verify_client: VerifyClient,
-    /// Networks that may send modifying requests, in addition to the database hosts.
+    /// Networks that may make changes, besides the members. Default: all.
     pub allowlist: Option<Spanned<Vec<String>>>,
 }
 
@@ -310,57 +315,59 @@ impl Default for RestSection {
 #[derive(Debug, Clone, Default, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PostgresSection {
-    /// Settings of `postgresql.conf`.
+    /// `postgresql.conf` parameters for all members. They override the cluster settings.
     #[serde(default)]
     #[schemars(with = "BTreeMap<String, serde_json::Value>")]
     pub parameters: BTreeMap<Spanned<String>, Spanned<toml::Value>>,
-    /// A private file with PostgreSQL's environment variables, as `NAME='value'`, relative to the inventory.
+    /// Private file with PostgreSQL's environment variables, as `NAME='value'`.
     pub environment: Option<PathBuf>,
-    /// Lines of `pg_hba.conf` between those for pgha's own roles and those for `clients`.
+    /// `pg_hba.conf` lines, placed before those for `clients`.
     #[serde(default)]
     pub hba: Vec<Spanned<String>>,
-    /// Whether `hba` alone decides who may log in, without `clients` and `superuser`.
+    /// `hba` alone decides who may log in. Excludes `clients` and `superuser`. Default: `false`.
     pub hba_only: Option<Spanned<bool>>,
-    /// With `hba_only`, the network whose rules apply to the clients of the balancers.
+    /// With `hba_only`, the network whose lines apply to HAProxy's clients. Default: each balancer's address.
     pub proxied_clients: Option<Spanned<String>>,
-    /// Lines of `pg_ident.conf`.
+    /// Lines that replace `pg_ident.conf`.
     #[serde(default)]
     pub ident: Vec<Spanned<String>>,
-    /// File with the CAs that sign the certificates of clients, relative to the inventory.
+    /// PEM file with the CAs of client certificates.
     pub client_ca: Option<Spanned<PathBuf>>,
-    /// File with a certificate revocation list of each CA in `client_ca`, relative to the inventory.
+    /// PEM file with a revocation list of each CA in `client_ca`.
     pub client_crl: Option<Spanned<PathBuf>>,
-    /// File with the CAs that sign the certificates of LDAP servers, relative to the inventory.
+    /// PEM file with the CAs of LDAP servers.
     pub ldap_ca: Option<Spanned<PathBuf>>,
-    /// Networks from which clients connect.
+    /// Networks from which clients may connect. `"samenet"` is the hosts' subnets. Default: `["samenet"]`.
     pub clients: Option<Spanned<Vec<String>>>,
     /// Networks from which the role `postgres` may connect.
     pub superuser: Option<Spanned<Vec<String>>>,
-    /// Whether PostgreSQL clients must use TLS.
+    /// `"require"` or `"allow"` TLS for clients. With `"off"`, or `ssl` or a TLS file in `parameters`, pgha does not
+    /// configure TLS. Default: `"require"`.
     pub tls: Option<Spanned<Tls>>,
-    /// Directory of PostgreSQL's programs, with `{version}` for the major version. Defaults to that of the distribution's packages.
+    /// PostgreSQL's programs, such as `"/opt/postgresql/{version}/bin"`. Default: the distribution's.
     pub bin_dir: Option<Spanned<String>>,
-    /// Extension packages for the database hosts.
+    /// Additional apt packages for members.
     #[serde(default)]
     pub packages: Vec<Spanned<String>>,
-    /// Tablespace directories on the database hosts.
+    /// Tablespace directories to create on all members.
     #[serde(default)]
     pub tablespaces: Vec<Spanned<PathBuf>>,
-    /// Directory for `pg_wal`, on a disk of its own.
+    /// Directory for `pg_wal`, outside the data directory.
     pub wal_dir: Option<Spanned<PathBuf>>,
-    /// Locales that databases use, in addition to `en_US.UTF-8`.
+    /// Locales to generate besides `en_US.UTF-8`.
     #[serde(default)]
     pub locales: Vec<Spanned<String>>,
-    /// Whether members may have different versions of the C library.
+    /// Allows different glibc versions, and skips the collation checks of a site switchover. Safe only if all indexed
+    /// text uses the `"C"` collation.
     #[serde(default)]
     pub mixed_glibc: bool,
     /// An apt repository with PostgreSQL packages, for versions that the hosts' distribution lacks.
     pub repository: Option<Spanned<RepositorySection>>,
-    /// The name of pgha's replication role. Defaults to `replicator`.
+    /// pgha's replication role; fixed at installation. Default: `"replicator"`.
     pub replication_user: Option<Spanned<String>>,
-    /// Whether pgha leaves the password of the role `postgres` alone.
+    /// pgha neither sets nor rotates the password of `postgres`. Default: `false`.
     pub keep_superuser_password: Option<bool>,
-    /// Whether roles with an MD5 password can log in.
+    /// Roles with an MD5 password can log in.
     #[serde(default)]
     pub md5_passwords: bool,
     /// Databases to which every role may log in.
@@ -375,12 +382,12 @@ pub struct PostgresSection {
 #[derive(Debug, Clone, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SlotSection {
-    /// Defaults to `logical` if there is a `database`, and else to `physical`.
+    /// `"physical"` or `"logical"`. Default: `"logical"` with a `database`.
     #[serde(rename = "type")]
     pub kind: Option<SlotType>,
     /// The database of a logical slot.
     pub database: Option<String>,
-    /// The output plugin of a logical slot.
+    /// Its output plugin.
     pub plugin: Option<String>,
 }
 
@@ -398,9 +405,10 @@ pub enum SlotType {
 #[derive(Debug, Clone, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RepositorySection {
-    /// URL of the repository. Defaults to `https://apt.postgresql.org/pub/repos/apt`.
+    /// An `https://`, `http://` or `file:/` URL. A login belongs in the hosts' `/etc/apt/auth.conf.d`. Default:
+    /// `"https://apt.postgresql.org/pub/repos/apt"`.
     pub url: Option<Spanned<String>>,
-    /// File with the repository's public signing key, relative to the inventory. Optional for the default URL.
+    /// File with its public key; required for any other URL.
     pub key: Option<Spanned<PathBuf>>,
 }
 
@@ -421,25 +429,25 @@ pub enum Tls {
 #[derive(Debug, Clone, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HostSection {
-    /// Name of the host, and of the member that runs on it.
+    /// Name of the host and its member: up to 50 letters, digits, `-`, `_` and `.`.
     pub name: Spanned<String>,
-    /// Address for SSH, and the default of `cluster_address`. Defaults to the name.
+    /// IP address or host name for SSH. Default: `name`.
     pub address: Option<Spanned<String>>,
-    /// Address under which the hosts reach each other.
+    /// Address for the other hosts. Default: `address`.
     pub cluster_address: Option<Spanned<String>>,
     /// What runs on the host.
     pub roles: Spanned<Vec<Spanned<Role>>>,
-    /// The zone of the host, such as its availability zone. Set it on all hosts or on none.
+    /// Its availability zone. Set it on all hosts or on none.
     pub zone: Option<Spanned<String>>,
-    /// SSH settings of this host alone.
+    /// Overrides `[ssh]` for this host.
     #[serde(default)]
     pub ssh: SshSection,
     /// The member's tags, such as `nofailover`.
     #[serde(default)]
     pub tags: Tags,
-    /// Makes the member a delayed standby, which replays each commit this much later, such as `"1h"`.
+    /// Makes the member a delayed standby, such as `"1h"`. Implies `nofailover`, `nosync` and `noloadbalance`.
     pub delay: Option<Spanned<String>>,
-    /// Settings of `postgresql.conf` on this member alone.
+    /// Overrides `[postgres.parameters]` on this member.
     #[serde(default)]
     #[schemars(with = "BTreeMap<String, serde_json::Value>")]
     pub parameters: BTreeMap<Spanned<String>, Spanned<toml::Value>>,

@@ -10,36 +10,36 @@ use super::spanned::Spanned;
 #[derive(Debug, Clone, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RoleSection {
-    /// Name of the PostgreSQL role.
+    /// Name of the role.
     pub name: Spanned<String>,
-    /// `LOGIN`. A new role has it unless this is `false`.
+    /// `LOGIN`. Default: `true`.
     pub login: Option<bool>,
-    /// Whether it has a password, which is kept in the secrets file. A new login role gets one unless this is `false`.
+    /// Whether it has a password, which is `NAME_password` in the secrets file. Default: `login`.
     #[schemars(with = "Option<serde_json::Value>")]
     pub password: Option<Spanned<toml::Value>>,
-    /// `SUPERUSER`.
+    /// `SUPERUSER`. Default: `false`.
     pub superuser: Option<bool>,
-    /// `CREATEDB`.
+    /// `CREATEDB`. Default: `false`.
     pub createdb: Option<bool>,
-    /// `CREATEROLE`.
+    /// `CREATEROLE`. Default: `false`.
     pub createrole: Option<bool>,
-    /// `INHERIT`.
+    /// `INHERIT`. Default: `true`.
     pub inherit: Option<bool>,
-    /// `REPLICATION`.
+    /// `REPLICATION`. Default: `false`.
     pub replication: Option<bool>,
-    /// `BYPASSRLS`.
+    /// `BYPASSRLS`. Default: `false`.
     pub bypassrls: Option<bool>,
-    /// `CONNECTION LIMIT`; -1 means no limit.
+    /// `CONNECTION LIMIT`. Default: `-1`.
     pub connection_limit: Option<Spanned<i32>>,
-    /// When the password expires: a date, a time with an offset, or `"infinity"`.
+    /// When the password expires: a date, or a time with an offset. Default: `"infinity"`.
     #[schemars(with = "Option<serde_json::Value>")]
     pub valid_until: Option<Spanned<toml::Value>>,
-    /// The roles of which it is a member.
+    /// Roles of the inventory, or predefined ones such as `pg_monitor`.
     pub member_of: Option<Vec<Spanned<String>>>,
-    /// Further databases to which it may log in: entries of `[[databases]]`, or `postgres`.
+    /// Further databases to which it may log in: declared ones, or `postgres`.
     #[serde(default)]
     pub databases: Vec<Spanned<String>>,
-    /// Defaults for its sessions, as with `ALTER ROLE ... SET`.
+    /// Session defaults, as with `ALTER ROLE ... SET`.
     #[serde(default)]
     #[schemars(with = "BTreeMap<String, serde_json::Value>")]
     pub settings: BTreeMap<Spanned<String>, Spanned<toml::Value>>,
@@ -51,34 +51,35 @@ pub struct RoleSection {
 pub struct DatabaseSection {
     /// Name of the database.
     pub name: Spanned<String>,
-    /// The role that owns it. Defaults to the database's name.
+    /// Its owner. Unless that is in `[[roles]]`, it gets a generated password, and an existing database keeps its
+    /// owner. Default: `name`.
     pub owner: Option<Spanned<String>>,
-    /// The encoding of a new database, such as `"UTF8"`.
+    /// Another encoding needs `locale`. Default: `"UTF8"`.
     pub encoding: Option<Spanned<String>>,
-    /// `LC_COLLATE` and `LC_CTYPE` of a new database, such as `"de_DE.UTF-8"` or `"C"`.
+    /// `LC_COLLATE` and `LC_CTYPE`, such as `"de_DE.UTF-8"`. Default: the template's.
     pub locale: Option<Spanned<String>>,
-    /// The ICU locale of a new database, such as `"de-DE"`.
+    /// Selects ICU with this locale, such as `"de-DE"`.
     pub icu_locale: Option<Spanned<String>>,
-    /// The template of a new database. Defaults to `template0` if an encoding or a locale is set, and else to `template1`.
+    /// The database to copy. Default: `"template1"`; `"template0"` with an encoding or locale.
     pub template: Option<Spanned<String>>,
-    /// `CONNECTION LIMIT`; -1 means no limit.
+    /// `CONNECTION LIMIT`. Default: `-1`.
     pub connection_limit: Option<Spanned<i32>>,
-    /// Defaults for its sessions, as with `ALTER DATABASE ... SET`.
+    /// Session defaults, as with `ALTER DATABASE ... SET`.
     #[serde(default)]
     #[schemars(with = "BTreeMap<String, serde_json::Value>")]
     pub settings: BTreeMap<Spanned<String>, Spanned<toml::Value>>,
-    /// Its schemas: names, or tables with `name` and `owner`.
+    /// Names, or tables with `name` and `owner`.
     #[serde(default)]
     #[schemars(with = "Vec<serde_json::Value>")]
     pub schemas: Vec<Spanned<toml::Value>>,
-    /// Its extensions: names, or tables with `name`, `schema` and `version`.
+    /// Names, or tables with `name`, `schema` and `version`.
     #[serde(default)]
     #[schemars(with = "Vec<serde_json::Value>")]
     pub extensions: Vec<Spanned<toml::Value>>,
-    /// Roles that may read, and not modify, all present and future tables.
+    /// Roles that may read all present and future tables.
     #[serde(default)]
     pub readers: Vec<Spanned<String>>,
-    /// Roles that may read and modify the rows of all present and future tables.
+    /// Roles that may also modify their rows.
     #[serde(default)]
     pub writers: Vec<Spanned<String>>,
 }

@@ -15,21 +15,21 @@ use super::spanned::Spanned;
 #[derive(Debug, Clone, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StandbyClusterSection {
-    /// The inventory of another pgha cluster, relative to this one.
+    /// The inventory of another pgha cluster.
     pub source: Option<Spanned<PathBuf>>,
-    /// The servers of any other PostgreSQL, each as `HOST:PORT`. The primary among them is followed.
+    /// The servers of any other PostgreSQL, as `"HOST:PORT"`. Their primary is followed.
     pub hosts: Option<Spanned<Vec<Spanned<String>>>>,
-    /// The replication role on `hosts`. Defaults to `replicator`.
+    /// The replication role on `hosts`, which becomes this cluster's. Default: `"replicator"`.
     pub user: Option<Spanned<String>>,
-    /// A file whose first line is the password of `user`, relative to the inventory.
+    /// File with the password of `user`; required with `hosts`.
     pub password_file: Option<Spanned<PathBuf>>,
-    /// The physical replication slot on `hosts`. Defaults to `_pgha_site`.
+    /// The physical replication slot on `hosts`. Default: `"_pgha_site"`.
     pub slot: Option<Spanned<String>>,
-    /// libpq's `sslmode` for `hosts`. Defaults to `verify-full`.
+    /// libpq's `sslmode` for `hosts`. Default: `"verify-full"`.
     pub sslmode: Option<Spanned<SslMode>>,
-    /// A file with the CA of `hosts`, relative to the inventory. Defaults to the members' system CAs.
+    /// File with the CA of `hosts`. Default: the members' trusted CAs.
     pub sslrootcert: Option<Spanned<PathBuf>>,
-    /// A command that fetches a file from the source's WAL archive, with `%f` and `%p` as in PostgreSQL.
+    /// Fetches a file from the source's WAL archive, with `%f` and `%p`.
     pub restore_command: Option<Spanned<String>>,
 }
 

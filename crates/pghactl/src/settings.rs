@@ -18,15 +18,19 @@ const DEFAULT_SECRETS: &str = "/etc/pgha/secrets.toml";
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct Document {
+    /// Agents of any other cluster are rejected.
     cluster: Option<String>,
+    /// `host:port` of each agent.
     agents: Vec<String>,
+    /// File with `rest_username` and `rest_password`. Default: `"/etc/pgha/secrets.toml"`.
     secrets_file: Option<PathBuf>,
-    /// Who has signed the agents' certificates. Without it they are asked in clear.
+    /// The CA certificate. Without it, `pghactl` uses plain HTTP.
     authority: Option<PathBuf>,
-    /// Ignored; the files of 1.0.0 have it.
+    /// Ignored; version 1.0.0 wrote it.
     #[serde(default, rename = "encrypted")]
     _encrypted: bool,
-    /// A certificate with its key. A user who can read neither it nor the password is served by the agent on this host.
+    /// Client certificate and key in one file; ignored if unreadable.
+    // A user who can read neither it nor the password is served by the agent on this host.
     certificate: Option<PathBuf>,
 }
 
@@ -135,6 +139,15 @@ fn read(path: &Path) -> Result<Document, Failure> {
 
 #[cfg(test)]
 mod tests {
+    use clap::CommandFactory as _;
+    use pgha_interface::{check_page, command_help, key_tables};
+
+    #[test]
+    fn released_reference() {
+        let commands = command_help(crate::cli::Cli::command()).map(|(name, text)| (name.to_owned(), text));
+        check_page("pghactl", commands.into_iter().chain(key_tables::<super::Document>()));
+    }
+
     #[test]
     fn released_keys() {
         pgha_interface::check("pghactl-toml", pgha_interface::input_keys::<super::Document>());

@@ -6,16 +6,9 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Each list of `pgha-interface`, and the page that documents it.
-const REFERENCES: [(&str, &str); 7] = [
-    ("inventory", "inventory"),
-    ("agent-toml", "agent-toml"),
-    ("cluster-config", "cluster-settings"),
-    ("pgha-install-cli", "pgha-install"),
-    ("pghactl-cli", "pghactl"),
-    ("rest-routes", "rest"),
-    ("metrics", "metrics"),
-];
+/// The lists of `pgha-interface` whose pages are written by hand. `pgha_interface::check_page` covers the others.
+const REFERENCES: [(&str, &str); 3] =
+    [("agent-toml", "agent-toml"), ("cluster-config", "cluster-settings"), ("rest-routes", "rest")];
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
@@ -104,13 +97,13 @@ fn pages_that_the_code_names_exist() {
     assert!(broken.is_empty(), "{broken:#?}");
 }
 
-/// The keys, flags, verbs, routes and metrics in a text.
+/// The keys and routes in a text.
 fn names(text: &str) -> impl Iterator<Item = &str> {
     text.split(|char: char| !char.is_ascii_alphanumeric() && !"-_".contains(char)).filter(|name| !name.is_empty())
 }
 
 #[test]
-fn the_reference_names_the_whole_interface() {
+fn handwritten_reference_pages_name_their_whole_interface() {
     let mut missing = Vec::new();
     for (list, page) in REFERENCES {
         let entries = fs::read_to_string(root().join(format!("crates/pgha-interface/released/{list}.txt"))).unwrap();

@@ -15,7 +15,7 @@ use pgha_core::diagnostics::finding::Finding;
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::types::time::Millis;
 use pgha_core::wire::{MemberRole, MemberState, PatroniStatus};
-use pgha_interface::{check, string_literals};
+use pgha_interface::{check, check_page, metric_help, string_literals};
 use pgha_zookeeper::{ServerState, ServerStatus};
 use tokio::sync::{mpsc, watch};
 
@@ -135,4 +135,5 @@ fn released_metrics() {
         assert!(entries.iter().any(|entry| entry == name), "{name} has no sample: extend `standby` so that it has one");
     }
     check("metrics", entries);
+    check_page("metrics", metric_help(&text, &["cause", "of", "tag"]));
 }

@@ -46,7 +46,9 @@ EXIT STATUS
   2  invalid usage, inventory or binaries
   3  with --plan --check: there are differences
   4  some hosts failed, the others were updated; fix the cause and run
-     again (status: the cluster needs attention)
+     again (status: the cluster needs attention; restore: the data is
+     restored nevertheless)
+  130  aborted by a second Ctrl-C
 
 EXAMPLES
   pgha-install init --postgres 17 HOST...        write inventory.toml

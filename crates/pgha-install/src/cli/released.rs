@@ -1,7 +1,7 @@
 //! Checks the command line, exit codes, events, ports, inventory and secrets file against the released interface.
 
 use clap::{CommandFactory as _, Parser as _};
-use pgha_interface::{check, command_line, input_keys, output_keys};
+use pgha_interface::{check, check_page, command_help, command_line, input_keys, key_tables, output_keys};
 use pgha_inventory::Inventory;
 use pgha_inventory::model::{self, Cluster};
 
@@ -25,6 +25,7 @@ fn example() -> Cluster {
 #[test]
 fn released_command_line() {
     check("pgha-install-cli", command_line(pgha_help::accepted(Cli::command(), shown)));
+    check_page("pgha-install", command_help(Cli::command()));
 }
 
 #[test]
@@ -51,6 +52,7 @@ fn released_exit_codes() {
 #[test]
 fn released_inventory_keys() {
     check("inventory", input_keys::<Inventory>());
+    check_page("inventory", key_tables::<Inventory>());
 }
 
 #[test]

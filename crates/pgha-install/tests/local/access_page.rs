@@ -1,12 +1,11 @@
-//! Generates `docs/reference/ports-and-permissions.md`. `PGHA_BLESS=1` rewrites the page.
+//! Generates the table and the lists of `docs/reference/ports-and-permissions.md`.
 
 use std::collections::BTreeSet;
 
 use pgha_install::roles::descriptor::Port;
 use pgha_install::roles::{operator_commands, registry};
+use pgha_interface::{check_page, table};
 use pgha_inventory::Role;
-
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/ports-and-permissions.md");
 
 /// Every optional service, and a network of its own for each key that opens a port.
 const INVENTORY: &str = r#"
@@ -91,14 +90,14 @@ fn list(items: impl IntoIterator<Item = String>) -> String {
 }
 
 #[test]
-fn the_page_is_up_to_date() {
+fn released_ports_and_permissions() {
     let cluster = pgha_inventory::parse("ports.toml", INVENTORY).unwrap();
-    let mut ports = String::new();
+    let mut ports = Vec::new();
     for role in Role::ALL {
         for port in cluster.with(role).flat_map(|host| registry::ports(&cluster, host)) {
             let (service, protection) = describe(&port);
-            ports +=
-                &format!("| {} | {} | {service} | {protection} | {} |\n", port.number, hosts(role), open_to(&port));
+            let (number, on) = (port.number.to_string(), hosts(role).to_owned());
+            ports.push([number, on, service.to_owned(), protection.to_owned(), open_to(&port)]);
         }
     }
     let (mut commands, mut units) = (Vec::new(), Vec::new());
@@ -113,12 +112,6 @@ fn the_page_is_up_to_date() {
             None => format!("{command} ANY ARGUMENTS"),
         });
     }
-    let page = include_str!("access_page.md.in")
-        .replace("{ports}\n", &ports)
-        .replace("{commands}\n", &list(commands))
-        .replace("{units}\n", &list(units));
-    if std::env::var_os("PGHA_BLESS").is_some() {
-        std::fs::write(PAGE, &page).unwrap();
-    }
-    assert_eq!(std::fs::read_to_string(PAGE).unwrap_or_default(), page, "run this test with PGHA_BLESS=1");
+    let ports = table(["Port", "On", "Service", "Protection", "Open to"], ports);
+    check_page("ports-and-permissions", [("ports", ports), ("commands", list(commands)), ("units", list(units))]);
 }

@@ -5,7 +5,11 @@ use crate::context::Context;
 
 pub(super) fn render(out: &mut Exposition, context: &Context) {
     let ended = context.measurements.newest_backup().map_or(0, jiff::Timestamp::as_second);
-    out.gauge("pgha_backup_time", "When the newest backup ended (Unix time); 0 if unknown.", Some(ended));
+    out.gauge(
+        "pgha_backup_time",
+        "When the newest backup ended (Unix time); 0 if unknown. Use max by (scope).",
+        Some(ended),
+    );
     let Some(last) = context.restore_test.get() else { return };
     let started = last.started.as_second();
     out.gauge("pgha_restore_test_time", "When the last restore test started, in Unix time.", Some(started));

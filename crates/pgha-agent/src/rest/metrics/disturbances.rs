@@ -11,7 +11,7 @@ pub(super) fn render(out: &mut Exposition, context: &Context) {
     let mut counters = |name, help, value: fn(Total) -> u64| {
         out.counters(name, help, "cause", totals.map(|(cause, total)| (cause, value(total))));
     };
-    counters("pgha_disturbances_total", "Disturbances that this member rode out.", |it| it.count);
+    counters("pgha_disturbances_total", "Disturbances that this member rode out since its boot.", |it| it.count);
     counters("pgha_disturbance_milliseconds_total", "Duration of the disturbances ridden out.", |it| it.duration.0);
     counters("pgha_frozen_milliseconds_total", "Time that PostgreSQL was frozen in disturbances ridden out.", |it| {
         it.frozen.0

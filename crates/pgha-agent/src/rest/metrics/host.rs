@@ -12,7 +12,7 @@ pub(super) fn render(out: &mut Exposition, context: &Context, published: &Status
     let volumes = volumes.iter().filter_map(|(volume, space)| Some((volume, (*space)?)));
     out.gauges(
         "pgha_disk_size_bytes",
-        "Size of the file system of the data directory or of pg_wal.",
+        "Size of the file system of the data directory (data), or of a separate pg_wal (wal).",
         "volume",
         volumes.clone().map(|(volume, space)| (volume, space.size)),
     );

@@ -40,7 +40,7 @@ pub(super) fn render(out: &mut Exposition, context: &Context, published: &Status
     );
     out.counter(
         "pgha_failovers_total",
-        "Automatic failovers to this member since the agent started.",
+        "Automatic failovers to this member since the agent started, without switchovers.",
         context.measurements.failovers(),
     );
 }

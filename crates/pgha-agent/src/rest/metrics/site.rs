@@ -10,7 +10,7 @@ pub(super) fn render(out: &mut Exposition, published: &StatusSnapshot) {
     out.gauge("pgha_site_lag_bytes", "WAL of the source that this member has not replayed.", site.lag_bytes);
     out.gauge(
         "pgha_site_lag_milliseconds",
-        "Time since this member was known to have all of the source's WAL.",
+        "Time since this member was known to have all of the source's WAL; +Inf if it has not caught up yet.",
         // Without a sample, no alert would fire.
         site.lag_ms.map(|ms| ms.to_string()).or_else(|| site.mode.is_standby().then(|| "+Inf".to_owned())),
     );

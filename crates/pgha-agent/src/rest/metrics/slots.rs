@@ -24,10 +24,10 @@ pub(super) fn render(out: &mut Exposition, published: &StatusSnapshot) {
     metric("pgha_slot_safe_wal_bytes", "WAL that can be written before the slot is invalidated.", &|slot| {
         *published.slots.get(slot)?
     });
-    metric("pgha_slot_lost", "The logical slot is invalidated or missing on this primary.", &|slot| {
+    metric("pgha_slot_lost", "1 if the logical slot is invalidated or missing on this primary.", &|slot| {
         Some(lost.contains(slot).into())
     });
-    metric("pgha_slot_ahead", "The slot's consumer confirmed WAL that a failover discarded.", &|slot| {
+    metric("pgha_slot_ahead", "1 if the slot's consumer confirmed WAL that a failover discarded.", &|slot| {
         Some(ahead.contains(slot).into())
     });
 }
