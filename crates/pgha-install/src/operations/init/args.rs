@@ -11,15 +11,15 @@ use super::text::Request;
 pub(crate) const HELP: &str = "\
 LAYOUTS (roles are assigned in the order of the arguments)
   1 host     everything; no failover
-  2 hosts    two members; the second also has ZooKeeper and the archive,
+  2 hosts    two members; only the second has ZooKeeper,
              and the cluster does not survive its loss
-  3 hosts    three members with ZooKeeper and HAProxy; archive on the third
-  4 hosts    the same, with the archive on the fourth
-  5 hosts    three members with ZooKeeper, two HAProxy hosts; archive on the last
+  3 hosts    three members with ZooKeeper and HAProxy
+  4 hosts    the same, and an archive host
+  5 hosts    three members with ZooKeeper, then two HAProxy hosts
   6 or more  members, then two HAProxy hosts, then an archive host;
              ZooKeeper on three members, or on five if there are that many
-  With --app-host, HAProxy runs only there. Up to 3 hosts are all members;
-  of more, the last is the archive host.
+  The last two hosts each have a repository. With --app-host, HAProxy runs
+  only there, and up to 3 hosts are all members; of more, all but the last.
 
 EXAMPLES
   pgha-install init --postgres 17 --virtual-ip 192.0.2.100 192.0.2.11 192.0.2.12 192.0.2.13

@@ -15,6 +15,8 @@ pub(super) const OLD: u8 = 15;
 pub(super) const NEW: u8 = 17;
 /// pgbench's scale for 200 MB.
 const SCALE: u32 = 13;
+const DROP_LOGICAL_SLOTS: &str =
+    "SELECT count(pg_drop_replication_slot(slot_name)::text) FROM pg_replication_slots WHERE slot_type = 'logical'";
 
 pub(crate) fn install(site: &Site<'_>) -> Result<String> {
     site.lab.in_parallel(pgha_lab::Host::offer_previous_postgres)?;
@@ -77,6 +79,9 @@ pub(super) fn begin_at_old(site: &Site<'_>) -> Result<()> {
     if version(site)? == NEW {
         declare(site, OLD)?;
         run(site, &format!("{UPGRADE} --back"))?;
+        // The reserve standby brings back the slots that were dropped after the upgrade.
+        let server = superuser(site, BALANCER)?;
+        wait("the removal of old slots", || query(&server, DROP_LOGICAL_SLOTS))?;
         run(site, &format!("{UPGRADE} --finish"))?;
     }
     await_standbys(site, 2)?;
