@@ -13,7 +13,7 @@ const FAILED: i32 = 1;
 const USAGE: i32 = 2;
 
 /// Everything an installation would leave on a host, line by line. What systemd, sudo and logrotate note for themselves is not.
-const LISTING: &str = "dpkg-query --show; getent passwd; systemctl list-unit-files --no-pager; \
+const LISTING: &str = "dpkg-query --show; getent passwd; systemctl list-unit-files --no-legend | grep -v '^session-'; \
                        find /etc /usr/local /opt /root /home /var/lib -path /var/lib/systemd -prune -o -path /var/lib/sudo \
                        -prune -o -path /var/lib/logrotate -prune -o -printf '%p %y %m %u %g %s %T@\\n' | sort";
 
