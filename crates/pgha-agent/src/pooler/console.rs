@@ -17,8 +17,10 @@ const LOGIN_TIMEOUT: Duration = Duration::from_secs(2);
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long [`Console::reconnect`] waits for a moment without server logins.
 const QUIET_TIMEOUT: Duration = Duration::from_secs(5);
-/// The checks in a row that must find none, because a growing pool logs in again and again.
+/// The checks in a row that must find none.
 const QUIET_CHECKS: u32 = 3;
+/// The same once a check has found one: a pool that refills after an outage logs in again and again, with pauses.
+const SETTLED_CHECKS: u32 = 25;
 /// A text setting that has no effect, because the poolers do not log to syslog.
 const NOTE: &str = "syslog_ident";
 /// A role that does not exist: the installer reserves the prefix.
@@ -146,7 +148,7 @@ impl Console {
     pub(crate) async fn reconnect(&mut self, database: Option<&str>) -> Result<usize, ReconnectError> {
         let command = database
             .map_or_else(|| "RECONNECT".to_owned(), |name| format!("RECONNECT \"{}\"", name.replace('"', "\"\"")));
-        let (begun, mut quiet) = (Instant::now(), 0);
+        let (begun, mut missing) = (Instant::now(), QUIET_CHECKS);
         while begun.elapsed() < QUIET_TIMEOUT {
             let mut pools = self.pools().await?;
             pools.retain(|pool| database.is_none_or(|name| name == pool.database));
@@ -154,8 +156,8 @@ impl Console {
                 return Ok(0);
             }
             // The command aborts logins, after which PgBouncer refuses clients until the next one succeeds.
-            quiet = if pools.iter().any(|pool| pool.is_logging_in) { 0 } else { quiet + 1 };
-            if quiet == QUIET_CHECKS {
+            missing = missing_checks(missing, pools.iter().any(|pool| pool.is_logging_in), begun.elapsed());
+            if missing == 0 {
                 self.run(&command).await?;
                 return Ok(pools.len());
             }
@@ -279,5 +281,33 @@ impl Console {
         let (client, connection) = params.connect(MakeRustlsConnect::new(ClientConfig::clone(tls))).await?;
         tokio::spawn(connection);
         Ok(client)
+    }
+}
+
+/// The quiet checks that must follow this one. Pools that never settle get the second half of the time for a short pause.
+fn missing_checks(before: u32, is_logging_in: bool, waited: Duration) -> u32 {
+    let limit = if waited < QUIET_TIMEOUT / 2 { SETTLED_CHECKS } else { QUIET_CHECKS };
+    if is_logging_in { limit } else { before.min(limit) - 1 }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The time of the command, with a check every 20 ms.
+    fn reconnects_at(is_logging_in: impl Fn(u64) -> bool) -> Option<u64> {
+        let mut missing = QUIET_CHECKS;
+        (0..5000).step_by(20).find(|millis| {
+            missing = missing_checks(missing, is_logging_in(*millis), Duration::from_millis(*millis));
+            missing == 0
+        })
+    }
+
+    #[test]
+    fn a_refilling_pool_is_reconnected_after_its_last_login() {
+        assert_eq!(reconnects_at(|_| false), Some(40));
+        assert_eq!(reconnects_at(|millis| millis < 900 && millis % 300 < 200), Some(1280));
+        assert_eq!(reconnects_at(|millis| millis % 300 < 200), Some(2640));
+        assert_eq!(reconnects_at(|_| true), None);
     }
 }
