@@ -80,13 +80,14 @@ fn without_journald(host: &Host, work: impl FnOnce() -> Result<()>) -> Result<()
 fn log_burst(cluster: &Cluster<'_>, tag: &str) -> Result<()> {
     let burst = format!("DO $$ BEGIN FOR i IN 1..{MESSAGES} LOOP RAISE LOG '{tag} %', i; END LOOP; END $$");
     cluster.balancer.query(&burst, TIMEOUT)?;
-    let result = cluster.write(&format!("DO $$ BEGIN RAISE 'after {tag}'; END $$"));
+    let result = cluster.write(&format!("DO $$ BEGIN RAISE 'after {tag}' USING ERRCODE = 'PB001'; END $$"));
     ensure!(result.as_ref().is_err_and(|error| error.to_string().contains(tag)), "{result:?}");
     Ok(())
 }
 
 fn await_burst(primary: &Host, tag: &str) -> Result<String> {
-    await_lines(primary, "pgha-postgres", &format!("ERROR:  after {tag}"), 1)?;
+    // The log has an error's code, but not its values.
+    await_lines(primary, "pgha-postgres", "(SQLSTATE PB001", 1)?;
     await_lines(primary, "pgha-postgres", &format!("LOG:  {tag} "), MESSAGES)?;
     Ok(format!("the journal has all {MESSAGES} messages and the error"))
 }
