@@ -37,7 +37,7 @@ pub enum PkiError {
         /// The requests.
         missing: Vec<String>,
     },
-    /// pgha cannot name an operator's CA as the issuer, so nobody could verify what it signs.
+    /// pgha cannot name an operator's CA as the issuer, so its certificates would fail verification.
     #[error(
         "pgha cannot sign as the CA {}, because its subject repeats an attribute (as in DC=com, DC=example), joins several with \
          `+`, or has an unusual string type: move {} away and run again, to get signing requests for the CA",
