@@ -29,6 +29,7 @@ mod manual;
 mod monitoring;
 mod neighbors;
 mod no_apt;
+mod on_call;
 mod package;
 mod passwords;
 mod pooler;
@@ -110,6 +111,12 @@ fn group_lifecycle() -> Result<()> {
 #[ignore = "needs root: cargo xtask test --long defaults"]
 fn group_defaults() -> Result<()> {
     defaults::group().run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long on-call"]
+fn group_on_call() -> Result<()> {
+    on_call::group().run()
 }
 
 #[test]

@@ -73,6 +73,8 @@ pub(super) enum Group {
     Lifecycle,
     /// The cluster of `init` leaks nothing, loses nothing, and does what its inventory says
     Defaults,
+    /// The questions of a DBA on call, each answered by one command, on the cluster of `init`
+    OnCall,
     /// The loss of the secrets file and the PKI directory, and hosts whose addresses change
     ControlNode,
     /// The loss of two of three members with their ZooKeeper servers, and their return
@@ -279,6 +281,7 @@ impl Group {
             | Self::Lifecycle
             | Self::Workflows
             | Self::Defaults
+            | Self::OnCall
             | Self::Security
             | Self::Recover
             | Self::Recovery
@@ -370,6 +373,7 @@ impl Group {
             | Self::Lifecycle
             | Self::Workflows
             | Self::Defaults
+            | Self::OnCall
             | Self::Security
             | Self::ControlNode
             | Self::Recover

@@ -5,7 +5,7 @@ mod effect;
 mod repos;
 mod rest;
 mod runs;
-mod scene;
+pub(crate) mod scene;
 
 use pgha_lab::cluster::DATABASES;
 

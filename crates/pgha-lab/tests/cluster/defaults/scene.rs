@@ -13,16 +13,16 @@ use crate::site::Site;
 
 const ORIGINAL: &str = "original.txt";
 
-pub(super) fn quickstart<'a>(site: &Site<'a>) -> Quickstart<'a> {
+pub(crate) fn quickstart<'a>(site: &Site<'a>) -> Quickstart<'a> {
     Quickstart::at(site.lab, site.inventory())
 }
 
 /// Use this instead of [`Site::cluster`], which needs lb1.
-pub(super) fn cluster<'a>(site: &Site<'a>) -> Result<Cluster<'a>> {
+pub(crate) fn cluster<'a>(site: &Site<'a>) -> Result<Cluster<'a>> {
     Ok(quickstart(site).cluster((VIRTUAL_IP, WRITE_PORT).into())?)
 }
 
-pub(super) fn install(site: &Site<'_>) -> Result<String> {
+pub(crate) fn install(site: &Site<'_>) -> Result<String> {
     let quickstart = quickstart(site);
     fs::remove_file(site.inventory())?;
     quickstart.init(&Site::programs(), &[&format!("--virtual-ip={VIRTUAL_IP}"), "--pooler"])?;
@@ -32,13 +32,13 @@ pub(super) fn install(site: &Site<'_>) -> Result<String> {
 }
 
 /// Applies the inventory of `init` again.
-pub(super) fn restore(site: &Site<'_>) -> Result<()> {
+pub(crate) fn restore(site: &Site<'_>) -> Result<()> {
     fs::copy(site.file(ORIGINAL), site.inventory())?;
     site.converge().map(drop)
 }
 
 /// After a failed section.
-pub(super) fn repair(site: &Site<'_>) -> Result<()> {
+pub(crate) fn repair(site: &Site<'_>) -> Result<()> {
     pgha_lab::bench::repair(&cluster(site)?, &PGHA)?;
     restore(site)?;
     Ok(cluster(site)?.await_complete(CONVERGED).map(drop)?)

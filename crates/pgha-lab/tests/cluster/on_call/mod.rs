@@ -1,0 +1,19 @@
+//! The questions of a DBA on call, each answered by one command, on the cluster of `init --virtual-ip --pooler`.
+//!
+//! It has no host lb1, so a section gets it from [`scene::cluster`]. Each leaves it as it found it.
+
+use pgha_lab::cluster::DATABASES;
+
+use crate::defaults::scene;
+use crate::sections::{Group, Section};
+
+const INSTALL: &str = "install";
+
+pub(crate) fn group() -> Group {
+    let sections = [
+        // One line for each section.
+        Section::new("secrets", crate::install::secrets),
+    ];
+    let sections = sections.map(|section| section.after(INSTALL).undone_by(scene::repair));
+    Group::new([Section::new(INSTALL, scene::install)].into_iter().chain(sections).collect()).on_hosts(&DATABASES)
+}
