@@ -44,6 +44,16 @@ pub fn load_text(path: &Path, text: &str) -> Result<Cluster, InventoryError> {
     read_files(load_without_files(path, text)?)
 }
 
+/// Like [`load`], but does not read the file with PostgreSQL's environment, and insists on a valid other site.
+pub fn load_without_secrets(path: &Path) -> Result<Cluster, InventoryError> {
+    let mut cluster = load_without_files(path, &read(path)?)?;
+    if let Some(Pairing { cluster: Err(why), .. }) = cluster.pairing {
+        return Err(InventoryError::Invalid(why));
+    }
+    cluster.environment.file = None;
+    read_files(cluster)
+}
+
 /// The other site of `cluster`, paired with it as it is in memory. The pairing need not be recorded yet.
 pub fn load_other(cluster: &Cluster) -> Result<Option<Cluster>, InventoryError> {
     let Some(Pairing { own, other, cluster: site }) = cluster.pairing.clone() else { return Ok(None) };

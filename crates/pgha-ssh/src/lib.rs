@@ -14,6 +14,7 @@ mod route;
 mod session;
 mod sudo;
 mod target;
+mod terminal;
 
 pub use connection::Trust;
 pub use error::SshError;
@@ -21,3 +22,4 @@ pub use keyring::Keyring;
 pub use output::Output;
 pub use session::{CommandStream, HostLock, Session, quote};
 pub use target::{JumpHost, Login, Route, Target};
+pub use terminal::Terminal;

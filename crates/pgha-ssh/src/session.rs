@@ -17,6 +17,7 @@ use super::output::{BEGIN, Output, Stream};
 use super::route::{Connection, connect};
 use super::sudo;
 use super::target::Target;
+use super::terminal::{self, Terminal};
 
 /// Red Hat's sudo drops the directory of pgha's programs from `PATH`, which systemd has for the units.
 const LOCAL_PROGRAMS: &str = "case $PATH in */usr/local/bin*) ;; *) PATH=/usr/local/bin:$PATH ;; esac; ";
@@ -141,7 +142,7 @@ impl Session {
         timeout: Duration,
         on_line: &impl Fn(&str),
     ) -> Result<Output, SshError> {
-        let (channel, mut received) = self.start(script, timeout).await?;
+        let (channel, mut received) = self.start(script, None, timeout).await?;
         let (mut messages, requests) = channel.split();
         let send = async {
             // A command that exits without reading its input closes the channel. Its exit status is the better error.
@@ -185,6 +186,21 @@ impl Session {
         Ok(self.start_until(script, b"ready\n", timeout).await?.map(Channel::into_stream))
     }
 
+    /// Runs a shell script as root on this process's standard streams, and returns its exit status.
+    ///
+    /// A command must have run before, so that the password for `sudo` is known. `timeout` limits only the start.
+    pub async fn attach(&self, script: &str, terminal: Option<Terminal>, timeout: Duration) -> Result<u32, SshError> {
+        let (mut channel, mut received) = self.start(script, terminal, timeout).await?;
+        let has_begun = |it: &Received| it.stdout.has_begun() && (terminal.is_some() || it.stderr.has_begun());
+        if !received.until(&mut channel, timeout, has_begun).await? {
+            return Err(self.refused(&received));
+        }
+        terminal::print(std::io::stdout(), received.stdout.output());
+        terminal::print(std::io::stderr(), received.stderr.output());
+        let status = terminal::relay(channel, terminal.is_some()).await?.or(received.status);
+        status.ok_or_else(|| SshError::Broken("the command ended without an exit status".to_owned()))
+    }
+
     /// Starts a script, and waits for its first `line`.
     async fn start_until(&self, script: &str, line: &[u8], timeout: Duration) -> Result<Started, SshError> {
         match self.start_until_once(script, line, timeout).await {
@@ -194,7 +210,7 @@ impl Session {
     }
 
     async fn start_until_once(&self, script: &str, line: &[u8], timeout: Duration) -> Result<Started, SshError> {
-        let (mut channel, mut received) = self.start(script, timeout).await?;
+        let (mut channel, mut received) = self.start(script, None, timeout).await?;
         let has_line = |it: &Received| it.stdout.has_begun() && it.stdout.output().starts_with(line);
         if received.until(&mut channel, timeout, has_line).await? {
             Ok(Ok(channel))
@@ -222,14 +238,25 @@ impl Session {
     }
 
     /// Starts a script. If `sudo` needs a password, this waits for its verdict, so that it never reads the script's input.
-    async fn start(&self, script: &str, timeout: Duration) -> Result<(Channel<client::Msg>, Received), SshError> {
+    async fn start(
+        &self,
+        script: &str,
+        terminal: Option<Terminal>,
+        timeout: Duration,
+    ) -> Result<(Channel<client::Msg>, Received), SshError> {
         if let Some(why) = self.rejection.get().cloned() {
             return Err(SshError::NoSudo { user: self.target.login.user.clone(), why, may_need_password: false });
         }
         let (mut channel, mut received) = (self.channel().await?, Received::default());
         let password = self.password.get();
         let sudo = if self.target.login.sudo { sudo::prefix(password.is_some()) } else { String::new() };
-        channel.exec(true, format!("{sudo}/bin/sh -c {}", quote(&format!("{BEGIN}{LOCAL_PROGRAMS}{script}")))).await?;
+        let mut begin = BEGIN.to_owned();
+        if let Some(terminal) = terminal {
+            terminal.request(&channel).await?;
+            // A terminal has only one stream.
+            begin = format!("{{ {BEGIN}}} 2>/dev/null; ");
+        }
+        channel.exec(true, format!("{sudo}/bin/sh -c {}", quote(&format!("{begin}{LOCAL_PROGRAMS}{script}")))).await?;
         let Some(password) = password else { return Ok((channel, received)) };
         let mut input = Box::pin(channel.make_writer());
         let send = async {

@@ -35,6 +35,8 @@ FILES
   STEM.figures.json   the latest measurements of `check`
   STEM.drill.html     the report of the latest `drill`; also as .json
   STEM.pki/           the cluster CAs and the hosts' certificates
+  STEM.recipients     public keys of age or SSH that you list here get
+  STEM.secrets.age    an encrypted copy of the secrets and the PKI, for git
   STEM.toml.old       the inventory before a command changed it
   ~/.ssh/known_hosts  SSH host keys, unless ssh.known_hosts in the
                       inventory names another file
@@ -55,6 +57,7 @@ EXAMPLES
   pgha-install check inventory.toml              run the preflight checks
   pgha-install inventory.toml                    install or update the cluster
   pgha-install status inventory.toml             show the state of the hosts
+  pgha-install ctl inventory.toml why            run pghactl on a member
   pgha-install inventory.toml --plan             show what would change
   pgha-install inventory.toml --plan --check     the same for scripts
   pgha-install replace inventory.toml db1 db4    replace a failed host
@@ -162,6 +165,22 @@ pub(crate) enum Verb {
         #[arg(value_name = "INVENTORY")]
         inventory: PathBuf,
     },
+    /// Check the inventory alone, without hosts or secrets
+    Validate {
+        /// The inventory: hosts, their roles and cluster options (TOML)
+        #[arg(value_name = "INVENTORY")]
+        inventory: PathBuf,
+    },
+    /// Run a pghactl command on a member, over SSH
+    Ctl {
+        /// The inventory: hosts, their roles and cluster options (TOML)
+        #[arg(value_name = "INVENTORY")]
+        inventory: PathBuf,
+
+        /// The command with its options, such as `switchover --candidate db2`
+        #[arg(value_name = "COMMAND", required = true, trailing_var_arg = true)]
+        command: Vec<String>,
+    },
     /// Restart services one host at a time; the primary goes last, after a switchover
     Restart(RestartArgs),
     /// Reboot hosts one at a time; the primary goes last, after a switchover
@@ -226,6 +245,8 @@ impl Cli {
                 Some(
                     Verb::Check { inventory }
                     | Verb::Status { inventory }
+                    | Verb::Validate { inventory }
+                    | Verb::Ctl { inventory, .. }
                     | Verb::Restart(RestartArgs { inventory, .. })
                     | Verb::Reboot(RebootArgs { inventory, .. })
                     | Verb::Upgrade { inventory, .. }
@@ -267,7 +288,9 @@ impl Cli {
     pub(crate) fn verb_name(&self) -> &'static str {
         match &self.verb {
             None => "apply",
-            Some(Verb::Init(_) | Verb::Schema | Verb::Generate(_)) => "local",
+            Some(Verb::Init(_) | Verb::Schema | Verb::Generate(_) | Verb::Validate { .. } | Verb::Ctl { .. }) => {
+                "local"
+            }
             Some(Verb::Check { .. }) => "check",
             Some(Verb::Status { .. }) => "status",
             Some(Verb::Restart(_)) => "restart",

@@ -12,15 +12,17 @@ use super::exit::ExitStatus;
 use super::shared_flags::shown;
 use super::{interrupt, prompt};
 use crate::engine::command::context::{Context, Options};
+use crate::engine::command::encrypted;
 use crate::engine::command::error::CommandError;
+use crate::engine::interrupt::Interrupt;
 use crate::engine::outcome::Outcome;
 use crate::host::runner;
 use crate::operations::hosts::args::{DestroyArgs, RebootArgs, RemoveArgs, ReplaceArgs, RestartArgs};
 use crate::operations::rotate::args::RotateArgs;
 use crate::operations::site::args::SiteVerb;
 use crate::operations::{
-    adopt, check, drill, hosts, init, install, major, monitoring, packages, reclaim, recover, restore, rotate, schema,
-    site, status,
+    adopt, check, ctl, drill, hosts, init, install, major, monitoring, packages, reclaim, recover, restore, rotate,
+    schema, site, status, validate,
 };
 
 /// Runs `pgha-install` with the arguments of the process. `version` is what `--version` prints.
@@ -38,14 +40,22 @@ pub fn main(version: &'static str) -> ExitCode {
         }
     };
     let status = runtime.block_on(async {
-        let context = Context::new(options(&cli), prompt::TERMINAL, interrupt::listen());
-        match Box::pin(dispatch(&context, &cli)).await {
-            Ok(outcome) => ExitStatus::of(outcome, cli.check),
-            Err(error) => {
-                context.report(&error);
-                ExitStatus::of_error(&error, cli.check)
-            }
+        // `ctl` has no steps to finish, so Ctrl-C ends it at once.
+        let interrupt =
+            if matches!(cli.verb, Some(Verb::Ctl { .. })) { Interrupt::default() } else { interrupt::listen() };
+        let context = Context::new(options(&cli), prompt::TERMINAL, interrupt);
+        let fail = |error| {
+            context.report(&error);
+            ExitStatus::of_error(&error, cli.check)
+        };
+        let has_secrets = !matches!(cli.verb_name(), "local" | "packages");
+        let synchronize = || if has_secrets { encrypted::synchronize(&context) } else { Ok(()) };
+        if let Err(error) = synchronize() {
+            return fail(error);
         }
+        let status = Box::pin(dispatch(&context, &cli)).await.map_or_else(fail, |it| ExitStatus::of(it, cli.check));
+        // A failed run may have generated secrets too.
+        if context.options.read_only { status } else { synchronize().map_or_else(fail, |()| status) }
     });
     // A password prompt or a DNS lookup may still be blocking a thread.
     runtime.shutdown_background();
@@ -57,7 +67,12 @@ fn options(cli: &Cli) -> Options {
         inventory: cli.inventory().to_owned(),
         verb: cli.verb_name(),
         read_only: cli.plan
-            || matches!(cli.verb, Some(Verb::Check { .. } | Verb::Status { .. } | Verb::Site(SiteVerb::Status(_)))),
+            || matches!(
+                cli.verb,
+                Some(
+                    Verb::Check { .. } | Verb::Status { .. } | Verb::Validate { .. } | Verb::Site(SiteVerb::Status(_))
+                )
+            ),
         assume_yes: cli.yes,
         force: cli.force,
         applies_inventory: !matches!(cli.verb_name(), "restart" | "reboot" | "upgrade" | "destroy"),
@@ -95,8 +110,13 @@ async fn dispatch(context: &Context, cli: &Cli) -> Result<Outcome, CommandError>
         }
         Some(Verb::Init(arguments)) => init::run::run(&arguments.request(), &arguments.output, cli.plan),
         Some(Verb::Schema) => printed(schema::run()),
-        Some(Verb::Generate(_)) if cli.plan => Err(CommandError::usage("this command has no plan; omit --plan")),
+        Some(Verb::Generate(_) | Verb::Ctl { .. }) if cli.plan => {
+            Err(CommandError::usage("this command has no plan; omit --plan"))
+        }
         Some(Verb::Generate(generate)) => printed(generate.run(Cli::command(), shown)),
+        Some(Verb::Validate { .. }) => validate::run(context),
+        Some(Verb::Ctl { .. }) if cli.json => Err(CommandError::usage("put --json after the pghactl command")),
+        Some(Verb::Ctl { command, .. }) => Box::pin(ctl::run(context, command)).await,
         Some(Verb::Check { .. }) => check::run(context).await,
         Some(Verb::Status { .. }) => status::run(context).await,
         Some(Verb::Monitoring(arguments)) => monitoring::run::run(context, &arguments.request()),

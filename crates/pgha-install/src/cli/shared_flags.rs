@@ -16,6 +16,8 @@ pub(super) fn shown(verb: &str, flag: Arg) -> Option<Arg> {
         }
         "init" => name == "plan",
         "schema" | "completions" | "man" => false,
+        "validate" => name == "json",
+        "ctl" => is_login,
         "monitoring" | "packages" => is_plan || name == "json",
         "status" => connects || name == "programs",
         "check" => connects || matches!(name, "programs" | "rollback"),

@@ -2,6 +2,7 @@
 
 pub(crate) mod adopt;
 pub(crate) mod check;
+pub(crate) mod ctl;
 pub(crate) mod drill;
 pub(crate) mod hosts;
 pub(crate) mod init;
@@ -16,3 +17,4 @@ pub(crate) mod rotate;
 pub(crate) mod schema;
 pub(crate) mod site;
 pub(crate) mod status;
+pub(crate) mod validate;

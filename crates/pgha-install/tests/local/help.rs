@@ -8,9 +8,11 @@ use std::process::{Command, Output};
 
 const ALL: &str = "plan check yes force rollback recreate accept-host-key sudo-password-file programs json";
 
-const SHOWN: [(&str, &str); 25] = [
+const SHOWN: [(&str, &str); 27] = [
     ("check", "rollback accept-host-key sudo-password-file programs json"),
     ("status", "accept-host-key sudo-password-file programs json"),
+    ("validate", "json"),
+    ("ctl", "accept-host-key sudo-password-file"),
     ("restart", "plan check yes force accept-host-key sudo-password-file programs json"),
     ("reboot", "plan check yes force accept-host-key sudo-password-file programs json"),
     ("upgrade", ALL),

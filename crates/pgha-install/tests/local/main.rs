@@ -6,6 +6,7 @@ mod architecture;
 mod cli;
 mod coreutils;
 mod defaults_page;
+mod git;
 mod help;
 mod init;
 mod monitoring;

@@ -21,7 +21,7 @@ Maintainer: The pgha authors
 Installed-Size: {size}
 Depends: {libraries}
 Recommends: openssh-client
-Suggests: postgresql-client
+Suggests: age, postgresql-client
 Section: database
 Priority: optional
 Description: installer and agent for highly available PostgreSQL

@@ -14,7 +14,8 @@ use pgha_lab::release::Debian;
 use crate::{packages, shell};
 
 /// For the tests that run real servers, and scripts for hosts, on this machine.
-const SERVERS: [&str; 15] = [
+const SERVERS: [&str; 16] = [
+    "age",
     "curl",
     "default-jre-headless",
     "git",

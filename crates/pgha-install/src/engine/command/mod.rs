@@ -3,6 +3,7 @@
 pub(crate) mod both_sites;
 pub(crate) mod context;
 pub(crate) mod converge;
+pub(crate) mod encrypted;
 pub(crate) mod error;
 pub(crate) mod inputs;
 pub(crate) mod other_site;

@@ -2,6 +2,8 @@
 //!
 //! It has no host lb1, so a section gets it from [`scene::cluster`]. Each leaves it as it found it.
 
+mod git;
+
 use pgha_lab::cluster::DATABASES;
 
 use crate::defaults::scene;
@@ -13,6 +15,7 @@ pub(crate) fn group() -> Group {
     let sections = [
         // One line for each section.
         Section::new("secrets", crate::install::secrets),
+        Section::new("fresh-clone", git::fresh_clone),
     ];
     let sections = sections.map(|section| section.after(INSTALL).undone_by(scene::repair));
     Group::new([Section::new(INSTALL, scene::install)].into_iter().chain(sections).collect()).on_hosts(&DATABASES)

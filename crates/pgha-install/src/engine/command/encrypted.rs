@@ -1,0 +1,23 @@
+//! Keeps the encrypted copy of the credentials in step, before and after a command.
+
+use super::context::Context;
+use super::error::CommandError;
+use crate::credentials::encrypted;
+
+/// Includes the other site, whose files a command reads and changes too.
+pub(crate) fn synchronize(context: &Context) -> Result<(), CommandError> {
+    let inventory = context.options.inventory.as_path();
+    if !encrypted::is_used(inventory) {
+        return Ok(());
+    }
+    let cluster = pgha_inventory::load_without_files(inventory, &context.inventory_text()?)?;
+    let other = cluster.other_inventory().zip(cluster.other_site()).filter(|(path, _)| encrypted::is_used(path));
+    for (path, site) in [(inventory, &cluster)].into_iter().chain(other) {
+        if let Some(note) =
+            encrypted::synchronize(path, site, context.options.read_only).map_err(CommandError::failed)?
+        {
+            context.remark(note);
+        }
+    }
+    Ok(())
+}
