@@ -39,7 +39,7 @@ const INCLUDED: [&str; 12] = [
     "systemd-sysv",
 ];
 /// The packages that hosts can install, with their dependencies; named as on the default release.
-const OFFERED: [&str; 28] = [
+const OFFERED: [&str; 29] = [
     "acl",
     "chrony",
     "dbus",
@@ -63,6 +63,7 @@ const OFFERED: [&str; 28] = [
     "postgresql-client-15",
     "postgresql-contrib",
     "prometheus",
+    "prometheus-postgres-exporter",
     "rsync",
     "slapd",
     "strace",

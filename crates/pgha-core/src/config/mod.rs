@@ -34,7 +34,8 @@ pub use hooks::{HookAction, Hooks, PrimaryRole};
 pub use journal::Journal;
 pub use pooler::{Pooler, PoolerHost};
 pub use postgres::{
-    Postgres, REPLICATION_USER, REWIND_FUNCTIONS, REWIND_USER, SLOT_SYNC_DEFAULTS, SUPERUSER, Supervisor,
+    EXPORTER_PORT, EXPORTER_USER, Postgres, REPLICATION_USER, REWIND_FUNCTIONS, REWIND_USER, SLOT_SYNC_DEFAULTS,
+    SUPERUSER, Supervisor,
 };
 pub use quarantine::Quarantine;
 pub use reload::{Changes, Reloadable};

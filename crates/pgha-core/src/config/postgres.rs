@@ -17,6 +17,12 @@ pub const REPLICATION_USER: &str = "replicator";
 /// The default name of the role that `pg_rewind` connects as.
 pub const REWIND_USER: &str = "pgha_rewind";
 
+/// The role of `postgres_exporter`, and the system user that may log in as it.
+pub const EXPORTER_USER: &str = "pgha_exporter";
+
+/// Where that exporter listens on 127.0.0.1. Its usual port stays free for an operator's own.
+pub const EXPORTER_PORT: u16 = 19187;
+
 /// What `pg_rewind` calls on the source. Everybody may call the last three, unless an operator has revoked that.
 pub const REWIND_FUNCTIONS: [&str; 7] = [
     "pg_ls_dir(text, boolean, boolean)",

@@ -8,6 +8,7 @@
 /// several.
 pub const REMARK_HEADER: &str = "pgha-remark";
 
+mod activity;
 mod adoption;
 mod backup_request;
 mod backups;
@@ -24,6 +25,7 @@ mod source;
 mod status;
 mod unlogged;
 
+pub use activity::{Activity, Session, Statement};
 pub use adoption::{HoldBody, source_server_name};
 pub use backup_request::{
     BackupAttempt, BackupBody, BackupId, BackupRequest, BackupRequests, BackupState, BackupStatus,
