@@ -53,7 +53,7 @@ EXIT STATUS
   130  aborted by a second Ctrl-C
 
 EXAMPLES
-  pgha-install init --postgres 17 HOST...        write inventory.toml
+  pgha-install init --accept-host-key HOST...    write inventory.toml
   pgha-install check inventory.toml              run the preflight checks
   pgha-install inventory.toml                    install or update the cluster
   pgha-install status inventory.toml             show the state of the hosts
@@ -144,6 +144,10 @@ pub(crate) struct Cli {
     /// Directory with the pgha-agent, pgha-guard and pghactl binaries [default: that of pgha-install]
     #[arg(long, value_name = "DIRECTORY", global = true)]
     pub(crate) programs: Option<PathBuf>,
+
+    /// List every change and step of a long plan instead of a summary
+    #[arg(long, short = 'v', global = true)]
+    pub(crate) verbose: bool,
 
     /// Print events as JSON, one object per line
     #[arg(long, global = true)]

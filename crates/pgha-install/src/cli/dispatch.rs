@@ -88,6 +88,7 @@ fn options(cli: &Cli) -> Options {
         },
         acceptance: cli.acceptance(),
         json: cli.json,
+        verbose: cli.verbose,
         accept_host_key: cli.accept_host_key,
         sudo_password_file: cli.sudo_password_file.clone(),
         programs: cli.programs.clone(),
@@ -108,7 +109,7 @@ async fn dispatch(context: &Context, cli: &Cli) -> Result<Outcome, CommandError>
             )
             .await
         }
-        Some(Verb::Init(arguments)) => init::run::run(&arguments.request(), &arguments.output, cli.plan),
+        Some(Verb::Init(arguments)) => init::run::run(context, arguments.request(), &arguments.output).await,
         Some(Verb::Schema) => printed(schema::run()),
         Some(Verb::Generate(_) | Verb::Ctl { .. }) if cli.plan => {
             Err(CommandError::usage("this command has no plan; omit --plan"))

@@ -10,11 +10,11 @@ pub(super) fn shown(verb: &str, flag: Arg) -> Option<Arg> {
     let connects = is_login || name == "json";
     let changes_hosts = connects || is_plan;
     let is_used = match verb {
-        "init" if is_login || name == "programs" => {
+        "init" if name == "programs" => {
             let help = flag.get_help()?.to_string();
             return Some(flag.help(format!("(With --from) {help}")));
         }
-        "init" => name == "plan",
+        "init" => is_login || name == "plan",
         "schema" | "completions" | "man" => false,
         "validate" => name == "json",
         "ctl" => is_login,
@@ -23,7 +23,8 @@ pub(super) fn shown(verb: &str, flag: Arg) -> Option<Arg> {
         "check" => connects || matches!(name, "programs" | "rollback"),
         "site" | "site status" => connects,
         "site promote" | "site rejoin" => changes_hosts || name == "yes",
-        "destroy" => changes_hosts || matches!(name, "programs" | "force"),
+        "destroy" => changes_hosts || matches!(name, "programs" | "force" | "verbose"),
+        "restart" | "reboot" if name == "verbose" => true,
         "restart" | "reboot" | "drill" | "site switchover" => {
             changes_hosts || matches!(name, "programs" | "yes" | "force")
         }

@@ -1,5 +1,6 @@
 //! The events of a run, as plain data. Their variant and field names are the released format of `--json`.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Instant;
 
@@ -123,6 +124,9 @@ pub enum Event {
         text: String,
         /// The plan as JSON.
         plan: serde_json::Value,
+        /// What people see of a long plan, unless they pass `--verbose`.
+        #[serde(skip)]
+        summary: Option<PlanSummary>,
     },
     /// A stage of the run starts.
     StageStarted {
@@ -196,8 +200,18 @@ impl Event {
     /// The event for a plan, which it carries both as text and as JSON.
     pub fn planned(changes: usize, plan: &(impl std::fmt::Display + Serialize)) -> Self {
         // Conversion fails only for maps with compound keys, which a plan does not have.
-        Self::Planned { changes, text: plan.to_string(), plan: serde_json::to_value(plan).unwrap_or_default() }
+        let (text, plan) = (plan.to_string(), serde_json::to_value(plan).unwrap_or_default());
+        Self::Planned { changes, text, plan, summary: None }
     }
+}
+
+/// The short form of a plan.
+#[derive(Debug, Clone)]
+pub struct PlanSummary {
+    /// Replaces the text of the plan.
+    pub text: String,
+    /// The routine steps, whose completion gets no line.
+    pub quiet_steps: BTreeSet<String>,
 }
 
 /// A failure: where, doing what, why, and what to try.

@@ -22,9 +22,41 @@ struct Sinks {
     log: Option<Box<dyn Sink>>,
 }
 
+/// Passes on the summary of a long plan instead of its text, and leaves out the routine steps of that plan.
+struct Summarizing {
+    console: Box<dyn Sink>,
+    quiet_steps: BTreeSet<String>,
+}
+
+impl Sink for Summarizing {
+    fn event(&mut self, event: &Event) {
+        match event {
+            Event::Planned { changes, summary: Some(summary), .. } => {
+                self.quiet_steps.clone_from(&summary.quiet_steps);
+                self.console.event(&Event::planned(*changes, &summary.text));
+            }
+            Event::Planned { .. } => {
+                self.quiet_steps.clear();
+                self.console.event(event);
+            }
+            Event::StepDone { step, .. } if self.quiet_steps.contains(step) => {}
+            _ => self.console.event(event),
+        }
+    }
+
+    fn suspend(&mut self, suspended: bool) {
+        self.console.suspend(suspended);
+    }
+}
+
 impl Reporter {
     /// Prints JSON if `json` is set, progress bars on a terminal, and plain lines otherwise.
     pub fn new(json: bool, hosts: &[String]) -> Self {
+        Self::with_detail(json, false, hosts)
+    }
+
+    /// With `verbose`, long plans and their steps are printed in full, as they always are in JSON and in the log.
+    pub fn with_detail(json: bool, verbose: bool, hosts: &[String]) -> Self {
         let console: Box<dyn Sink> = if json {
             Box::new(json::Json::new())
         } else if std::io::stdout().is_terminal() && std::io::stderr().is_terminal() {
@@ -32,6 +64,8 @@ impl Reporter {
         } else {
             Box::new(plain::Plain::default())
         };
+        let console: Box<dyn Sink> =
+            if json || verbose { console } else { Box::new(Summarizing { console, quiet_steps: BTreeSet::new() }) };
         Self(Arc::new(Mutex::new(Sinks { console, log: None })))
     }
 

@@ -17,6 +17,9 @@ pub struct Change {
     /// Why the operator must confirm the change.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub danger: Option<Danger>,
+    /// Whether it must reach one host at a time, between health gates, even if it restarts nothing.
+    #[serde(skip)]
+    pub is_rolling: bool,
     /// The operation that applies the change.
     pub operation: Operation,
 }
@@ -49,7 +52,7 @@ impl Change {
     /// A change without details that needs no confirmation.
     pub fn new(kind: ChangeKind, operation: Operation) -> Self {
         let summary = operation.summary(kind == ChangeKind::Create);
-        Self { kind, summary, detail: Vec::new(), danger: None, operation }
+        Self { kind, summary, detail: Vec::new(), danger: None, is_rolling: false, operation }
     }
 
     /// Adds lines to show in the plan.

@@ -61,6 +61,7 @@ pub struct Unit {
     restart_on_parts: BTreeMap<String, String>,
     restart_because: Option<String>,
     danger: Option<String>,
+    is_reload_rolling: bool,
 }
 
 impl Unit {
@@ -73,6 +74,7 @@ impl Unit {
             restart_on_parts: BTreeMap::new(),
             restart_because: None,
             danger: None,
+            is_reload_rolling: false,
         }
     }
 
@@ -101,6 +103,13 @@ impl Unit {
     #[must_use]
     pub fn reload_on(mut self, paths: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.reload_on.extend(paths.into_iter().map(Into::into));
+        self
+    }
+
+    /// Makes a reload reach one host at a time, as a restart does.
+    #[must_use]
+    pub fn rolling_reload(mut self, is_rolling: bool) -> Self {
+        self.is_reload_rolling = is_rolling;
         self
     }
 
@@ -160,7 +169,8 @@ impl Resource for Unit {
         let newer = inputs.keys().filter(|path| self.reload_on.contains(path)).filter(other);
         let newer: Vec<String> = newer.map(|path| format!(" because {path} changed")).collect();
         if !newer.is_empty() {
-            return Some(run(ChangeKind::Update, Verb::Reload, inputs).with_detail(newer));
+            let reload = run(ChangeKind::Update, Verb::Reload, inputs).with_detail(newer);
+            return Some(Change { is_rolling: self.is_reload_rolling, ..reload });
         }
         let enabled = facts.units.get(self.name).is_some_and(|unit| unit.file == "enabled");
         (!enabled).then(|| run(ChangeKind::Update, Verb::Enable, inputs))

@@ -6,19 +6,19 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 
-const ALL: &str = "plan check yes force rollback recreate accept-host-key sudo-password-file programs json";
+const ALL: &str = "plan check yes force rollback recreate accept-host-key sudo-password-file programs verbose json";
 
 const SHOWN: [(&str, &str); 27] = [
     ("check", "rollback accept-host-key sudo-password-file programs json"),
     ("status", "accept-host-key sudo-password-file programs json"),
     ("validate", "json"),
     ("ctl", "accept-host-key sudo-password-file"),
-    ("restart", "plan check yes force accept-host-key sudo-password-file programs json"),
-    ("reboot", "plan check yes force accept-host-key sudo-password-file programs json"),
+    ("restart", "plan check yes force accept-host-key sudo-password-file programs verbose json"),
+    ("reboot", "plan check yes force accept-host-key sudo-password-file programs verbose json"),
     ("upgrade", ALL),
     ("remove", ALL),
     ("replace", ALL),
-    ("destroy", "plan check force accept-host-key sudo-password-file programs json"),
+    ("destroy", "plan check force accept-host-key sudo-password-file programs verbose json"),
     ("rotate", ALL),
     ("reclaim", ALL),
     ("recover", ALL),
@@ -65,7 +65,7 @@ fn help_man_pages_and_completions_show_the_flags_that_a_verb_uses() {
         let help = printed(directory, &format!("{verb} --help"));
         // The texts mention flags too, but further to the right.
         let named =
-            help.lines().filter_map(|line| line.get(4..)?.strip_prefix("  --").or(line.strip_prefix("  -y, --")));
+            help.lines().filter_map(|line| line.get(4..)?.strip_prefix("  --").or(line.get(4..)?.strip_prefix(", --")));
         let named: Vec<&str> = named.filter_map(|rest| rest.split(' ').next()).collect();
         assert_eq!(flags(|flag| named.contains(&flag)), expected, "{verb} --help");
 
@@ -90,10 +90,10 @@ fn flags_that_a_verb_does_not_show_are_accepted_and_keep_their_effect() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
     let unused = "-y --force --rollback --recreate --programs none";
-    printed(directory, &format!("init 192.0.2.1 {unused}"));
+    printed(directory, &format!("init --postgres 15 192.0.2.1 {unused}"));
     let list = printed(directory, &format!("packages inventory.toml {unused} --sudo-password-file none --json"));
     assert!(list.starts_with('{'), "{list}");
-    assert_eq!(run(directory, "init 192.0.2.1 --plan --check").status.code(), Some(3));
+    assert_eq!(run(directory, "init --postgres 15 192.0.2.1 --plan --check").status.code(), Some(3));
     for arguments in ["site --json --force status none.toml", "site status none.toml --plan --json"] {
         let output = run(directory, arguments);
         assert!(String::from_utf8_lossy(&output.stdout).contains("none.toml"), "{arguments}: {output:?}");

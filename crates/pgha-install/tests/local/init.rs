@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::fs;
+use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 
@@ -13,7 +14,8 @@ use serde_json::Value;
 /// The exit status, and standard output followed by standard error.
 fn run(directory: &Path, arguments: &str) -> (i32, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_pgha-install"));
-    let output = command.args(arguments.split(' ')).current_dir(directory).output().unwrap();
+    // Without `--postgres`, `init` asks the hosts whose keys it knows. In this home it knows none.
+    let output = command.args(arguments.split(' ')).env("HOME", directory).current_dir(directory).output().unwrap();
     (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
 }
 
@@ -50,22 +52,36 @@ fn each_number_of_hosts_has_its_layout_and_warnings() {
             0 => "--virtual-ip 192.0.2.100".to_owned(),
             _ => (1..=applications).map(|n| format!("--app-host 192.0.2.20{n}")).collect::<Vec<_>>().join(" "),
         };
-        let (cluster, output) = init(&format!("{path} {}", addresses(layout.split(' ').count() - applications)));
+        let (cluster, output) =
+            init(&format!("--postgres 15 {path} {}", addresses(layout.split(' ').count() - applications)));
         assert_eq!((cluster.haproxy.is_local, cluster.virtual_ip.is_some()), (applications > 0, applications == 0));
         let hosts = cluster.hosts.iter().map(|host| {
             format!("{}:{}", host.name, host.roles.iter().map(|role| &role.as_str()[..1]).collect::<String>())
         });
         assert_eq!(hosts.collect::<Vec<_>>().join(" "), layout);
         assert_eq!(output.matches("warning: ").count(), warnings, "{output}");
-        assert!(output.contains("--postgres") && output.ends_with("pgha-install inventory.toml --accept-host-key\n"));
+        assert!(output.ends_with("pgha-install inventory.toml --accept-host-key\n"));
     }
 }
 
 #[test]
 fn a_list_of_balancers_is_written_only_with_a_warning() {
-    let (cluster, output) = init(&addresses(4));
+    let (cluster, output) = init(&format!("--postgres 15 {}", addresses(4)));
     assert_eq!(cluster.client_path(), ClientPath::MultiHost);
     assert!(output.contains("warning: clients must list all balancers") && output.contains("--app-host"), "{output}");
+}
+
+#[test]
+fn a_host_that_cannot_be_asked_leaves_the_default_version() {
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    silent.set_nonblocking(true).unwrap();
+    let host = silent.local_addr().unwrap();
+    let (cluster, output) = init(&host.to_string());
+    assert!(cluster.version.major() == 15 && output.contains("its host key is unknown"), "{output}");
+    assert!(silent.accept().is_err(), "a host with an unknown key was contacted");
+    let (cluster, output) = init(&format!("--accept-host-key {host}"));
+    assert!(cluster.version.major() == 15 && output.contains("no answer within"), "{output}");
+    assert!(silent.accept().is_ok());
 }
 
 #[test]
@@ -108,10 +124,11 @@ fn invalid_arguments_write_nothing() {
         ("db1 --database postgres", "not a valid database name"),
         ("db1 --clients everyone", "is not a network"),
     ] {
-        let (status, output) = run(directory.path(), &format!("init {arguments}"));
+        let version = if arguments.contains("--postgres") { "" } else { "--postgres 15 " };
+        let (status, output) = run(directory.path(), &format!("init {version}{arguments}"));
         assert!(status == 2 && output.contains(message), "{arguments}: {status}: {output}");
     }
-    let (status, output) = run(directory.path(), "init db1 --plan");
+    let (status, output) = run(directory.path(), "init db1 --postgres 15 --plan");
     assert!(status == 0 && pgha_inventory::parse("plan", &output).is_ok(), "{output}");
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0);
 }
@@ -120,7 +137,7 @@ fn invalid_arguments_write_nothing() {
 fn an_existing_file_is_never_replaced() {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("mine.toml"), "mine").unwrap();
-    let (status, output) = run(directory.path(), "init db1 --output mine.toml");
+    let (status, output) = run(directory.path(), "init db1 --postgres 15 --output mine.toml");
     assert!(status == 1 && output.contains("mine.toml already exists"), "{output}");
     assert_eq!(fs::read_to_string(directory.path().join("mine.toml")).unwrap(), "mine");
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
@@ -157,7 +174,7 @@ fn the_schema_accepts_the_examples_and_rejects_mistakes() {
     for example in ["lab", "three-node", "two-node", "vagrant"] {
         assert!(accepts(&read(&format!("../../inventory/{example}.toml"))), "{example}");
     }
-    assert!(accepts(&run(root, "init --plan a root@b:2222 c").1));
+    assert!(accepts(&run(root, "init --postgres 15 --plan a root@b:2222 c").1));
     for mistake in ["unknown-key", "unknown-role", "unknown-timing", "missing-roles", "archive-kind", "port-as-text"] {
         assert!(!accepts(&read(&format!("../pgha-inventory/tests/inventory/{mistake}.toml"))), "{mistake}");
     }

@@ -2,7 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on says where")]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use pgha_core::config::{Clear, Config};
@@ -22,7 +22,8 @@ use pgha_install::host::facts::{DataDir, Device, Facts, FileFact, UnitFact};
 use pgha_install::host::manifest;
 use pgha_install::host::operation::{Access, Operation, WriteFile};
 use pgha_install::host::script::{self, Script};
-use pgha_install::resource::{Change, ChangeKind};
+use pgha_install::output::event::{Event, PlanSummary};
+use pgha_install::resource::{Change, ChangeKind, Danger};
 use pgha_install::roles::{Blueprint, Phase, planned_voters, registry, settings_awaiting_restart};
 use pgha_inventory::model::{Archive, Cluster, Host, Leaving};
 use pgha_inventory::network::Families;
@@ -516,6 +517,63 @@ fn the_plan_begins_with_the_restarts_and_the_switchover() {
     assert!(restarts(&blueprint, &all)[0].contains("a switchover"), "a postponed restart happens too");
     all.get_mut("db1").unwrap().paused = true;
     assert_eq!(restarts(&blueprint, &all), [""; 0], "restarts stay pending");
+}
+
+#[test]
+fn a_reloadable_parameter_restarts_nothing_and_reaches_one_host_at_a_time() {
+    let keep = tempfile::tempdir().unwrap();
+    let mut blueprint = blueprint(example("lab"), keep.path());
+    let all = in_use(&blueprint);
+    blueprint.cluster.parameters.insert("Work_Mem".to_owned(), "9MB".to_owned());
+    let plan = Plan::make(&blueprint, &all).unwrap();
+    assert_eq!(summaries(&plan.hosts[0]), ["change /etc/pgha/agent.toml", "reload pgha-agent.service"]);
+    assert_eq!(plan.notices, [""; 0]);
+    let rolling = Rollout::of(&plan, &blueprint.cluster, &all).rolling;
+    assert_eq!(rolling.iter().map(|plan| plan.host.as_str()).collect::<Vec<_>>(), ["db2", "db3", "db1"]);
+    assert!(shown(&plan).text.contains("+Work_Mem = \"9MB\""), "{plan}");
+
+    blueprint.cluster.parameters.insert("Shared_Buffers".to_owned(), "99MB".to_owned());
+    assert!(summaries(&Plan::make(&blueprint, &all).unwrap().hosts[0]).contains(&"restart pgha-agent.service"));
+}
+
+/// What people see of a plan without `--verbose`.
+fn shown(plan: &Plan) -> PlanSummary {
+    let Event::Planned { text, summary, .. } = plan.event() else { unreachable!() };
+    summary.unwrap_or(PlanSummary { text, quiet_steps: BTreeSet::new() })
+}
+
+#[test]
+fn a_summary_is_short_and_hides_nothing_that_disrupts_or_removes() {
+    for name in EXAMPLES {
+        let keep = tempfile::tempdir().unwrap();
+        let blueprint = blueprint(example(name), keep.path());
+        let all = blueprint.cluster.hosts.iter().map(|host| (host.name.to_string(), Facts::default())).collect();
+        let mut plan = Plan::make(&blueprint, &all).unwrap();
+        let text = shown(&plan).text;
+        assert!(text.lines().count() * 5 < plan.changes() && text.contains("--verbose"), "{name}:\n{text}");
+        assert!(!serde_json::to_string(&plan.event()).unwrap().contains("--verbose"));
+
+        let mut serious = Vec::new();
+        for (index, item) in plan.hosts.iter_mut().flat_map(|host| &mut host.items).enumerate() {
+            match index % 7 {
+                0 => item.change.kind = ChangeKind::Remove,
+                1 => item.change.kind = ChangeKind::Restart,
+                2 => item.change.danger = Some(Danger::Loss(String::new())),
+                _ => continue,
+            }
+            item.change.summary = format!("change {index}");
+            item.change.detail = vec![format!("detail {index}")];
+            serious.push(index);
+        }
+        plan.notices.push("a notice".to_owned());
+        plan.database.warnings.push("a warning".to_owned());
+        let PlanSummary { text, quiet_steps } = shown(&plan);
+        assert!(text.contains("a notice") && text.contains("a warning"), "{text}");
+        for index in serious {
+            assert!(text.contains(&format!("change {index}\n      detail {index}\n")), "{index}:\n{text}");
+            assert!(!quiet_steps.contains(&format!("change {index}")));
+        }
+    }
 }
 
 #[test]

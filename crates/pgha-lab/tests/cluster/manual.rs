@@ -24,10 +24,20 @@ const VARIABLES: &str = "variables.sh";
 
 pub(crate) fn group() -> Group {
     Group::new(vec![
+        Section::new("init-version", init_version),
         Section::new("quickstart", |site| follow(site, QUICKSTART)),
         Section::new("pitr-guide", |site| follow(site, PITR)).after("quickstart"),
     ])
     .on_hosts(&DATABASES)
+}
+
+/// Without `--postgres`, `init` chooses the version that the hosts ship.
+fn init_version(site: &Site<'_>) -> Result<String> {
+    let printed = on_control_node(site, &adapt(site, "pgha-install init --plan --ssh-user admin 192.0.2.11")?, false)?;
+    let version = release::current().postgres();
+    let expected = [format!("\npostgres = {version}\n"), format!("PostgreSQL {version}, which is available on db1")];
+    ensure!(expected.iter().all(|text| printed.contains(text)), "{printed}");
+    Ok(format!("PostgreSQL {version}"))
 }
 
 /// A command of a transcript, and the lines below it.

@@ -177,7 +177,8 @@ impl<'a> Site<'a> {
             program.display()
         );
         let mut command = self.lab.controller(program);
-        command.arg(inventory).args(options);
+        // The sections look for single changes and steps. The group `manual` checks the summary.
+        command.arg(inventory).arg("--verbose").args(options);
         Ok(command)
     }
 }

@@ -40,6 +40,7 @@ pub(crate) struct Options {
     pub(crate) keeps_backups: bool,
     pub(crate) acceptance: Acceptance,
     pub(crate) json: bool,
+    pub(crate) verbose: bool,
     pub(crate) accept_host_key: bool,
     pub(crate) sudo_password_file: Option<PathBuf>,
     pub(crate) programs: Option<PathBuf>,
@@ -198,7 +199,7 @@ impl Context {
     }
 
     fn reporter(&self, hosts: &[String]) -> Result<Reporter, CommandError> {
-        let reporter = Reporter::new(self.options.json, hosts);
+        let reporter = Reporter::with_detail(self.options.json, self.options.verbose, hosts);
         if !self.options.read_only {
             let log = self.options.inventory.with_extension("log");
             let failed = |error| CommandError::Failed(format!("cannot open the log {}: {error}", log.display()));

@@ -122,9 +122,9 @@ impl HostPlan {
         self.in_phase(Phase::Firewall).next().is_some() || !self.firewall_update().is_empty()
     }
 
-    /// Whether it interrupts a running service.
+    /// Whether it interrupts a running service, or may harm one.
     pub fn interrupts(&self) -> bool {
-        self.items.iter().any(|item| item.change.kind == ChangeKind::Restart)
+        self.items.iter().any(|item| item.change.kind == ChangeKind::Restart || item.change.is_rolling)
     }
 }
 

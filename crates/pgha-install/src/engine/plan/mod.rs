@@ -8,6 +8,7 @@ mod dropped;
 mod ensemble;
 mod error;
 mod host;
+mod summary;
 
 pub use cluster::Plan;
 pub use database::DatabasePlan;

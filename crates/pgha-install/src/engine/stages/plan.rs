@@ -12,7 +12,7 @@ use crate::engine::outcome::Outcome;
 use crate::engine::plan::{Plan, SqlObject};
 use crate::engine::unlogged;
 use crate::host::facts::Facts;
-use crate::output::event::{Event, Failure};
+use crate::output::event::Failure;
 
 /// The most passes that a run makes.
 pub(crate) const MAX_PASSES: usize = 5;
@@ -58,7 +58,7 @@ pub(crate) async fn show_plan(
     let moved = virtual_ip_notice(plan, &hosts.blueprint.cluster, facts);
     plan.disturbances.extend(moved);
     plan.notices = plan.dangers(facts.values().any(Facts::is_in_use));
-    hosts.reporter.report(&Event::planned(plan.changes(), plan));
+    hosts.reporter.report(&plan.event());
     if !hosts.options.read_only {
         return Ok(());
     }

@@ -22,10 +22,11 @@ LAYOUTS (roles are assigned in the order of the arguments)
   only there, and up to 3 hosts are all members; of more, all but the last.
 
 EXAMPLES
+  pgha-install init --accept-host-key --virtual-ip ADDRESS HOST...         ask for the version
   pgha-install init --postgres 17 --virtual-ip 192.0.2.100 192.0.2.11 192.0.2.12 192.0.2.13
-  pgha-install init --app-host 192.0.2.21 --app-host 192.0.2.22 HOST...    in a cloud
-  pgha-install init --ssh-user admin pg1.example.org pg2.example.org pg3.example.org
-  pgha-install init --plan a=root@192.0.2.11 b=192.0.2.12:2222    only print it
+  pgha-install init --app-host HOST --app-host HOST HOST...                in a cloud
+  pgha-install init --postgres 15 --ssh-user admin pg1.example.org pg2.example.org pg3.example.org
+  pgha-install init --postgres 15 --plan a=root@192.0.2.11 b=192.0.2.12:2222    only print it
   pgha-install init --from 192.0.2.1                              adopt it in place
   pgha-install init --from 192.0.2.1 --pooler HOST...             move it to new hosts";
 
@@ -43,7 +44,7 @@ pub(crate) struct InitArgs {
     #[arg(long, value_name = "PORT", requires = "from")]
     pub(crate) from_port: Option<u16>,
 
-    /// Major version of PostgreSQL, 15 to 19. Debian 12 ships 15; for Debian 13 pass 17 [default: 15]
+    /// Major version of PostgreSQL, 15 to 19 [default: 15, unless the hosts answer over SSH and offer only others]
     #[arg(long, value_name = "VERSION")]
     postgres: Option<PgVersion>,
 

@@ -5,3 +5,4 @@ pub(crate) mod host;
 pub(crate) mod layout;
 pub(crate) mod run;
 pub(crate) mod text;
+mod version;

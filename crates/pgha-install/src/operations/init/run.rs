@@ -6,23 +6,33 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use super::layout::Layout;
-use super::text::{self, Request, SHIPPED_VERSIONS};
+use super::text::{self, Request};
+use super::version;
+use crate::engine::command::context::Context;
 use crate::engine::command::error::CommandError;
 use crate::engine::outcome::Outcome;
 
-/// With `is_plan`, prints the inventory instead of writing it to `path`.
-pub(crate) fn run(request: &Request<'_>, path: &Path, is_plan: bool) -> Result<Outcome, CommandError> {
-    let all = [request.hosts, request.app_hosts].concat();
+/// With `--plan`, prints the inventory instead of writing it to `path`.
+pub(crate) async fn run(context: &Context, mut request: Request<'_>, path: &Path) -> Result<Outcome, CommandError> {
+    let (all, schema) = ([request.hosts, request.app_hosts].concat(), installed_schema());
     let layout = Layout::with_applications(&all, request.app_hosts.len());
-    let text = text::render(request, &layout, installed_schema().as_deref());
+    let mut text = text::render(&request, &layout, schema.as_deref());
     pgha_inventory::parse(&path.display().to_string(), &text).map_err(|report| {
         CommandError::Usage(format!("the arguments do not give a valid inventory; nothing was written\n\n{report}"))
     })?;
-    let outcome = write(path, &text, is_plan)?;
-    if !is_plan {
-        // The file is written, whether or not anyone reads this.
-        let _closed = io::stdout().write_all(summary(request, &layout, path).as_bytes());
+    let mut note = String::new();
+    if request.postgres.is_none() {
+        let (version, why) = version::detect(context, &pgha_inventory::load_without_files(path, &text)?).await?;
+        request.postgres = Some(version);
+        (text, note) = (text::render(&request, &layout, schema.as_deref()), format!("note: {why}\n"));
     }
+    let outcome = write(path, &text, context.options.read_only)?;
+    // The inventory is complete, whether or not anyone reads this.
+    let _closed = if context.options.read_only {
+        io::stderr().write_all(note.as_bytes())
+    } else {
+        io::stdout().write_all(summary(&request, &layout, path, &note).as_bytes())
+    };
     Ok(outcome)
 }
 
@@ -64,17 +74,13 @@ pub(crate) fn as_argument(path: &Path) -> String {
     shlex::try_quote(&argument).unwrap_or_default().into_owned()
 }
 
-fn summary(request: &Request<'_>, layout: &Layout<'_>, path: &Path) -> String {
+fn summary(request: &Request<'_>, layout: &Layout<'_>, path: &Path, note: &str) -> String {
     let (file, version) = (path.to_string_lossy(), request.postgres.unwrap_or_default());
     let mut text = format!("Wrote {file}: cluster {}, PostgreSQL {version}\n\n", request.name());
     text.push_str(&layout.table());
-    let mut notes: Vec<String> =
-        text::warnings(request, layout).iter().map(|warning| format!("warning: {warning}\n")).collect();
-    if request.postgres.is_none() {
-        notes.push(format!("note: {SHIPPED_VERSIONS}; set `postgres` in the file to match the hosts (--postgres)\n"));
-    }
-    if !notes.is_empty() {
-        text.push_str(&format!("\n{}", notes.concat()));
+    let warnings: String = text::warnings(request, layout).iter().map(|it| format!("warning: {it}\n")).collect();
+    if !(warnings.is_empty() && note.is_empty()) {
+        text.push_str(&format!("\n{warnings}{note}"));
     }
     let argument = as_argument(path);
     text.push_str(&format!(

@@ -223,7 +223,7 @@ impl Restarts for Postgres {
         let cluster = &blueprint.cluster;
         let outage = if migration::is_needed(cluster, all) { notices::stop } else { notices::restarts };
         let access = notices::plaintext(cluster, all).into_iter().chain(super::leaks::notices(cluster, all));
-        outage(blueprint, all).into_iter().chain(access).collect()
+        outage(blueprint, all).into_iter().chain(super::restarts::side_effects(blueprint, all)).chain(access).collect()
     }
 }
 

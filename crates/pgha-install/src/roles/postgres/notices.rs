@@ -7,7 +7,7 @@ use pgha_core::postgres::parameters::value::parse_int;
 use pgha_inventory::model::{Cluster, Host};
 
 use super::installed::{installed_config, installed_configs};
-use super::restarts::{settings_awaiting_restart, side_effects};
+use super::restarts::settings_awaiting_restart;
 use super::{hba, upgrade_state};
 use crate::host::facts::Facts;
 use crate::host::manifest::PAUSED;
@@ -18,11 +18,9 @@ pub(super) fn stop(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Vec<
     let stop = "the cluster is stopped to migrate it from a version before 1.0: all sessions end, no client can connect until it \
                 has started again, and unlogged tables are emptied";
     let members = blueprint.reachable(all).into_iter().filter(|(host, _)| host.is_member());
-    let effects = members.max_by_key(|(_, facts)| facts.is_primary()).map(|(host, facts)| {
-        let context = HostContext { blueprint, cluster: &blueprint.cluster, host, facts, all };
-        // The plan reports a rendering error.
-        format!("{}{}", hba::changes(&context), side_effects(&context).unwrap_or_default())
-    });
+    let effects = members
+        .max_by_key(|(_, facts)| facts.is_primary())
+        .map(|(host, facts)| hba::changes(&HostContext { blueprint, cluster: &blueprint.cluster, host, facts, all }));
     let effects = effects.as_deref().and_then(|text| text.strip_prefix("; ")).map(|text| format!("afterwards, {text}"));
     [stop.to_owned()].into_iter().chain(effects).collect()
 }

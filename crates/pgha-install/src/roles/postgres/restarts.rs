@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
-use pgha_core::config::{Config, Postgres};
+use pgha_core::config::Config;
 use pgha_core::postgres::parameters::Catalog;
 use pgha_inventory::Role;
 use pgha_inventory::model::Host;
@@ -20,14 +20,29 @@ use crate::roles::template::RenderError;
 /// The name under which hosts record the digest of [`fixed_part`].
 pub(super) const FIXED: &str = "/etc/pgha/agent.toml (but for its networks)";
 
-/// A digest of a configuration without the members' addresses, which a reload applies when a member is added or removed. Other
-/// reloadable settings cause a restart on purpose: it makes the change roll through the hosts one at a time, between health gates.
+/// A digest of a configuration without what a reload applies: the members' addresses, and the parameters that need no restart of
+/// PostgreSQL. Other reloadable settings cause a restart on purpose: it makes the change roll through the hosts one at a time.
 pub(super) fn fixed_part(text: &str) -> String {
-    let config = Config::parse(text).map(|config| {
-        let postgres = Postgres { replication_networks: Vec::new(), ..config.postgres };
-        serde_json::to_vec(&Config { postgres, ..config }).unwrap_or_default()
+    let config = Config::parse(text).map(|mut config| {
+        let postgres = &mut config.postgres;
+        let catalog = Catalog::built_in(postgres.version);
+        postgres.replication_networks.clear();
+        for level in [&mut postgres.defaults, &mut postgres.parameters] {
+            level.retain(|name, _| is_of_start(&catalog, &name.to_ascii_lowercase()));
+        }
+        serde_json::to_vec(&config).unwrap_or_default()
     });
     Content::new(config.unwrap_or_default()).sum().to_owned()
+}
+
+/// Whether the configuration `text` has other parameters than the installed one.
+pub(super) fn changes_parameters(facts: &Facts, text: &str) -> bool {
+    let levels = |config: Config| (config.postgres.defaults, config.postgres.parameters);
+    installed_config(facts).map(levels) != Config::parse(text).ok().map(levels)
+}
+
+fn is_of_start(catalog: &Catalog, name: &str) -> bool {
+    catalog.awaits_restart(name) || libraries::awaits_restart(name)
 }
 
 /// The changed parameters that need a restart of PostgreSQL.
@@ -45,24 +60,24 @@ fn awaiting_restart(context: &HostContext<'_>) -> Result<Vec<String>, RenderErro
     let (before, after) = (settings(before), settings(after));
     let catalog = Catalog::built_in(context.cluster.version);
     let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
-    let is_of_start = |name: &str| catalog.awaits_restart(name) || libraries::awaits_restart(name);
-    let differs = |name: &&String| before.get(*name) != after.get(*name) && is_of_start(name);
+    let differs = |name: &&String| before.get(*name) != after.get(*name) && is_of_start(&catalog, name);
     let library = lacks_library(context).then(|| PARAMETER.to_string_lossy().into_owned());
     let environment = has_old_environment(context).then(|| "postgres.environment".to_owned());
     Ok(names.into_iter().filter(differs).cloned().chain(library).chain(environment).collect())
 }
 
-/// What the run does to the members' parameters besides setting them, as clauses that each begin with a semicolon.
-pub(super) fn side_effects(context: &HostContext<'_>) -> Result<String, RenderError> {
-    let (stored, mut effects) = (levels::stored(context.all), BTreeSet::new());
-    for host in context.cluster.members() {
-        let Some(facts) = context.all.get(host.name.as_str()) else { continue };
-        let after = Config::parse(&agent_config::render(&HostContext { host, facts, ..*context })?);
-        if let (Some(before), Ok(after)) = (installed_config(facts), after) {
+/// What the run does to the members' parameters besides setting them.
+pub(super) fn side_effects(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> BTreeSet<String> {
+    let (cluster, stored, mut effects) = (&blueprint.cluster, levels::stored(all), BTreeSet::new());
+    for host in cluster.members() {
+        let Some(facts) = all.get(host.name.as_str()) else { continue };
+        // The plan reports a rendering error.
+        let text = agent_config::render(&HostContext { blueprint, cluster, host, facts, all }).unwrap_or_default();
+        if let (Some(before), Ok(after)) = (installed_config(facts), Config::parse(&text)) {
             effects.extend(levels::side_effects(&before.postgres, &after.postgres, &stored));
         }
     }
-    Ok(effects.iter().map(|effect| format!("; {effect}")).collect())
+    effects
 }
 
 /// Why PostgreSQL needs a restart that no parameter shows.

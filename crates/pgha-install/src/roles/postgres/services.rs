@@ -11,7 +11,7 @@ use super::names::{
     AGENT_BINARY, AGENT_CERTIFICATE, AGENT_UNIT, CONFIG, GUARD_BINARY, GUARD_UNIT, POSTGRES_UNIT, REHEARSAL_UNIT,
     SECRETS, VARIABLES, ZOOKEEPER_CLIENT_CERTIFICATE,
 };
-use super::restarts::{FIXED, fixed_part, outdated_start, side_effects};
+use super::restarts::{FIXED, changes_parameters, fixed_part, outdated_start};
 use super::tls::{TlsFiles, postgres_files};
 use super::{agent_config, hba, in_place, upgrade_state};
 use crate::host::scripts::EMPTY_ARCHIVE;
@@ -80,7 +80,8 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     }
     inputs.push(PLACES);
     in_place::add(context, steps);
-    let fixed = fixed_part(&agent_config::render(context)?);
+    let config = agent_config::render(context)?;
+    let fixed = fixed_part(&config);
     // An operator has edited the file, and may have restarted the units with it.
     let has = context.facts.files.get(CONFIG).and_then(|file| file.text.as_ref()).map(|text| fixed_part(text));
     let edited =
@@ -91,7 +92,8 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         .restart_on(inputs)
         .restart_on_part(FIXED, fixed)
         .restart_because(edited.or(outdated_start(context)))
-        .reload_on([CONFIG, SECRETS]);
+        .reload_on([CONFIG, SECRETS])
+        .rolling_reload(changes_parameters(context.facts, &config));
     let own = [AGENT_CERTIFICATE, ZOOKEEPER_CLIENT_CERTIFICATE].map(|kind| TlsFiles::of(kind, true));
     for TlsFiles { authority, file, .. } in own.into_iter().chain(postgres_files(context)) {
         unit = unit.reload_on([authority.to_owned(), file]);
@@ -100,8 +102,7 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     unit = unit.reload_on(for_logins.map(|(path, _)| path));
     if context.facts.is_primary() {
         let how = "the cluster fails over if its agent is not back from a restart before the lease expires";
-        unit =
-            unit.restart_impact(format!("it is the primary: {how}{}{}", hba::changes(context), side_effects(context)?));
+        unit = unit.restart_impact(format!("it is the primary: {how}{}", hba::changes(context)));
     }
     let has_moved = member_has_moved(context.host, context.facts);
     if (has_moved || member_has_returned(context.cluster, context.host, context.all)) && context.facts.runs(AGENT_UNIT)

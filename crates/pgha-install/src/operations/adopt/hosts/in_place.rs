@@ -31,7 +31,7 @@ use crate::host::script::Script;
 use crate::operations::adopt::engine::{LONG, all_of};
 use crate::operations::adopt::sides::Job;
 use crate::operations::adopt::source::Survey;
-use crate::output::event::{Event, Failure};
+use crate::output::event::Failure;
 use crate::resource::{Change, ChangeKind, Danger};
 use crate::roles::postgres::names::{AGENT_BINARY, PGHACTL};
 use crate::roles::{Phase, zookeeper};
@@ -59,7 +59,7 @@ impl<'a> Beside<'a> {
     /// Refuses whatever would disturb the source, and shows the plan of the installation. Changes nothing.
     pub(super) async fn check(&self) -> Result<(), Outcome> {
         let installation = Box::pin(self.plan_installation()).await?;
-        self.hosts.reporter.report(&Event::planned(installation.1.changes(), &installation.1));
+        self.hosts.reporter.report(&installation.1.event());
         self.installation.replace(Some(installation));
         Ok(())
     }
