@@ -110,6 +110,11 @@ impl Stanza {
         self.backup.into_iter().filter_map(|backup| backup.tablespace).flatten().collect()
     }
 
+    /// The databases in the backup that `--set` names.
+    pub fn into_databases(self) -> Vec<DatabaseRef> {
+        self.backup.into_iter().filter_map(|backup| backup.database_ref).flatten().collect()
+    }
+
     /// The files with page checksum errors in the backup that `--set` names, relative to the data directory.
     pub fn into_damaged_files(self) -> Vec<String> {
         self.backup.into_iter().filter_map(|backup| backup.error_list).flatten().collect()
@@ -185,6 +190,8 @@ pub struct Entry {
     /// The earlier backups that have some of its files.
     pub reference: Option<Vec<String>>,
     tablespace: Option<Vec<Tablespace>>,
+    #[serde(rename = "database-ref")]
+    database_ref: Option<Vec<DatabaseRef>>,
     #[serde(rename = "error-list")]
     error_list: Option<Vec<String>>,
 }
@@ -217,6 +224,15 @@ pub struct Sizes {
 pub struct Stored {
     /// Without the files of earlier backups.
     pub delta: u64,
+}
+
+/// A row of `pg_database` at the start of a backup.
+#[derive(Debug, Deserialize)]
+pub struct DatabaseRef {
+    /// The name of its directories.
+    pub oid: u32,
+    /// Its `datname`.
+    pub name: String,
 }
 
 /// A tablespace in a backup.

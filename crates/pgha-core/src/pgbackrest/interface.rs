@@ -74,7 +74,10 @@ pub const INTERFACE: &[(&str, &[&str])] = &[
     ),
     ("repo-get", &["ignore-missing", "raw", "repo"]),
     ("repo-ls", &["filter", "output", "recurse", "repo"]),
-    ("restore", &["delta", "link-map", "process-max", "repo", "set", "tablespace-map", "target-timeline", "type"]),
+    (
+        "restore",
+        &["db-include", "delta", "link-map", "process-max", "repo", "set", "tablespace-map", "target-timeline", "type"],
+    ),
     (
         "server",
         &[

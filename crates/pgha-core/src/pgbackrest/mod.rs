@@ -7,7 +7,7 @@ mod json;
 mod log;
 
 pub use files::RepoFile;
-pub use info::{DatabaseKey, Entry, Range, Repo, Sizes, Stanza, Stored, Tablespace, Wal};
+pub use info::{DatabaseKey, DatabaseRef, Entry, Range, Repo, Sizes, Stanza, Stored, Tablespace, Wal};
 pub use interface::INTERFACE;
 pub use json::OutputError;
 pub use log::LogLine;

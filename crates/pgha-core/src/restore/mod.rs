@@ -30,6 +30,6 @@ pub use listing::{Listing, RepositoryListing};
 pub use plan::{Plan, Route};
 pub use refusal::{Answer, Cause, Refusal};
 pub use site_promotion::promotion_without_backup;
-pub use target::{Request, Target, TargetError};
+pub use target::{DatabaseDrop, Request, Target, TargetError};
 pub use test_result::TestResult;
 pub use time::{TimeError, format_time, parse_time};

@@ -110,12 +110,24 @@ pub struct Request {
     pub timeline: Option<Timeline>,
     /// Reuse the stopped member's data directory instead of restoring beside it.
     pub in_place: bool,
+    /// Only this database must be readable, so the copy cannot become the primary.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub database: Option<String>,
+}
+
+/// Where a `DROP DATABASE` begins in the WAL.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DatabaseDrop {
+    /// The database is intact up to this record.
+    pub lsn: Lsn,
+    /// The time of the next commit, if one follows soon.
+    pub time: Option<Timestamp>,
 }
 
 impl Request {
     /// A request with the default options.
     pub fn to(target: Target) -> Self {
-        Self { target, exclusive: false, timeline: None, in_place: false }
+        Self { target, exclusive: false, timeline: None, in_place: false, database: None }
     }
 
     /// The arguments of `pgha-agent restore plan` and `prepare`, not quoted.
@@ -129,6 +141,7 @@ impl Request {
             self.exclusive.then(|| "--exclusive".to_owned()),
             self.timeline.map(|timeline| format!("--timeline={timeline}")),
             self.in_place.then(|| "--in-place".to_owned()),
+            self.database.as_ref().map(|name| format!("--database={name}")),
         ];
         options.into_iter().flatten().collect()
     }

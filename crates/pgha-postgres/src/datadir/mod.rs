@@ -15,5 +15,6 @@ pub(crate) mod shared_state;
 pub mod slots;
 pub mod synchronous_push;
 pub mod timeline_reservation;
+pub mod wal_drops;
 pub mod wal_end;
 pub(crate) mod wal_reader;

@@ -1,4 +1,4 @@
-//! Finds the last valid WAL record in `pg_wal` while a standby may be writing there.
+//! Reads valid WAL records, also in `pg_wal` while a standby may be writing there.
 //!
 //! `pg_waldump` does not serve for this: it reports no end position at a segment boundary, and waits five seconds for a
 //! missing segment. The layouts are those of `xlog_internal.h` and `xlogrecord.h`, the same in all supported versions.
@@ -9,11 +9,11 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 
-use crc32c::crc32c_append;
+use crc32c::{crc32c, crc32c_append};
 use pgha_core::types::lsn::{Lsn, Segment, SegmentSize, Timeline};
 
 /// `XLOG_BLCKSZ`.
-const PAGE: usize = 8192;
+pub(super) const PAGE: usize = 8192;
 /// The header of a page, and that of a segment's first page.
 const SHORT_HEADER: usize = 24;
 const LONG_HEADER: usize = 40;
@@ -23,7 +23,7 @@ const CONTINUES: u16 = 0x1;
 const OVERWRITES: u16 = 0x8;
 
 /// `SizeOfXLogRecord`. The checksum is its last field, and covers the record's body and then the rest of the header.
-const RECORD_HEADER: usize = 24;
+pub(super) const RECORD_HEADER: usize = 24;
 const CHECKSUM: usize = 20;
 /// `XLOG_SWITCH`, of the resource manager 0.
 const SWITCH: u8 = 0x40;
@@ -48,6 +48,8 @@ pub(crate) struct WalReader {
     page: Vec<u8>,
     /// The address of `page`, if it is valid.
     loaded: Option<u64>,
+    /// The record that was read last, without page headers.
+    bytes: Vec<u8>,
 }
 
 /// What follows a record.
@@ -60,7 +62,7 @@ enum Next {
 
 impl WalReader {
     pub(crate) fn new(directory: PathBuf, timeline: Timeline, size: SegmentSize) -> Self {
-        Self { directory, timeline, size, file: None, page: vec![0; PAGE], loaded: None }
+        Self { directory, timeline, size, file: None, page: vec![0; PAGE], loaded: None, bytes: Vec::new() }
     }
 
     /// The last record, or the first that ends after `segment`. Everything before that segment must be valid WAL. `known` is an
@@ -82,6 +84,22 @@ impl WalReader {
                 _ => return Ok(None),
             }
         }
+    }
+
+    /// Passes the start and the bytes of each record from `segment` on to `wants_more`.
+    pub(super) fn visit(&mut self, segment: Segment, mut wants_more: impl FnMut(Lsn, &[u8]) -> bool) -> io::Result<()> {
+        let (mut next, mut last) = (self.first_record(segment.start(self.size).0)?, None);
+        while let Some(at) = next {
+            next = match self.record(at, last)? {
+                Next::Record(record) => {
+                    last = Some(record);
+                    wants_more(record.start, &self.bytes).then_some(record.end.0)
+                }
+                Next::Overwritten(page) => Some(page),
+                Next::End => None,
+            };
+        }
+        Ok(())
     }
 
     /// Where the first record begins that does not continue from before the page `at`.
@@ -120,13 +138,11 @@ impl WalReader {
         if length < RECORD_HEADER {
             return Ok(Next::End);
         }
-        let (mut header, mut read, mut crc) = ([0; RECORD_HEADER], 0, 0);
+        self.bytes.clear();
         let end = loop {
-            let part: Range<usize> = offset..PAGE.min(offset + length - read);
-            let (head, body) = self.page[part.clone()].split_at(RECORD_HEADER.saturating_sub(read).min(part.len()));
-            header[read.min(RECORD_HEADER)..][..head.len()].copy_from_slice(head);
-            crc = crc32c_append(crc, body);
-            read += part.len();
+            let part: Range<usize> = offset..PAGE.min(offset + length - self.bytes.len());
+            self.bytes.extend_from_slice(&self.page[part.clone()]);
+            let read = self.bytes.len();
             if read == length {
                 break (page + part.end as u64).next_multiple_of(ALIGNMENT);
             }
@@ -142,12 +158,14 @@ impl WalReader {
             }
             offset = self.header(page);
         };
-        let link = u64::from_ne_bytes(field(&header, 8));
+        let (header, body) = self.bytes.split_at(RECORD_HEADER);
+        let link = u64::from_ne_bytes(field(header, 8));
         let is_linked = previous.map_or(link < start, |previous| link == previous.start.0);
-        if !is_linked || crc32c_append(crc, &header[..CHECKSUM]) != u32::from_ne_bytes(field(&header, CHECKSUM)) {
+        if !is_linked || crc32c_append(crc32c(body), &header[..CHECKSUM]) != u32::from_ne_bytes(field(header, CHECKSUM))
+        {
             return Ok(Next::End);
         }
-        let [info, manager] = field(&header, 16);
+        let [info, manager] = field(header, 16);
         let end = if manager == 0 && info & 0xF0 == SWITCH { end.next_multiple_of(self.size.bytes()) } else { end };
         Ok(Next::Record(Record { start: Lsn(start), end: Lsn(end) }))
     }
@@ -239,7 +257,7 @@ mod tests {
             record[..4].copy_from_slice(&u32::try_from(length).unwrap().to_ne_bytes());
             record[8..16].copy_from_slice(&self.previous.to_ne_bytes());
             record[16..18].copy_from_slice(&[info, 0]);
-            let crc = crc32c::crc32c(&[&record[RECORD_HEADER..], &record[..CHECKSUM]].concat());
+            let crc = crc32c(&[&record[RECORD_HEADER..], &record[..CHECKSUM]].concat());
             record[CHECKSUM..RECORD_HEADER].copy_from_slice(&crc.to_ne_bytes());
             self.previous = self.end().0;
             for (written, byte) in record.into_iter().enumerate() {

@@ -18,6 +18,7 @@ use pgha_postgres::datadir::{external, own_files};
 use pgha_postgres::process::scratch;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
+use super::partial::Partial;
 use super::{layout, removal, store};
 
 /// pgBackRest's exit statuses for a wrong checksum, bad compression, a missing file and bad encryption.
@@ -68,7 +69,7 @@ pub(super) fn keep_unarchived_wal(config: &Config, archived: Lsn) -> anyhow::Res
 }
 
 /// Files that an interrupted run has restored are kept.
-pub(super) async fn restore(config: &Config, state: &CopyState) -> anyhow::Result<()> {
+pub(super) async fn restore(config: &Config, state: &CopyState, partial: Option<&Partial>) -> anyhow::Result<()> {
     let (pgbackrest, data) = (Pgbackrest::of(config)?, layout::data(config));
     let (backup, in_place) = (&state.plan.route.backup, state.plan.request.in_place);
     let set = [format!("--repo={}", backup.repository), format!("--set={}", backup.label)];
@@ -94,6 +95,7 @@ pub(super) async fn restore(config: &Config, state: &CopyState) -> anyhow::Resul
     for Tablespace { oid, destination } in tablespaces.iter().filter(|_| !in_place) {
         command.arg(format!("--tablespace-map={oid}={}", destination.join(layout::IN_TABLESPACE).display()));
     }
+    command.args(partial.map(|it| format!("--db-include={}", it.included)));
     let fresh = || external::wal::fresh(config.postgres.wal_dir.as_deref(), &[&config.postgres.data_dir]);
     let wal = fs::read_link(data.join("pg_wal")).ok().or_else(fresh);
     command.args(wal.map(|wal| format!("--link-map=pg_wal={}", wal.display())));

@@ -15,7 +15,7 @@ use pgha_postgres::system::runtime;
 use serde::Serialize;
 
 use super::test_turn::{self, Turn};
-use super::{locks, planning, removal, store, verification, worker};
+use super::{last_drop, locks, planning, removal, store, verification, worker};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -23,13 +23,19 @@ pub enum Command {
     Catalog,
     /// Show from which backup a target would be restored, or why it cannot be.
     Plan(RequestArgs),
+    /// Search the archive for the last DROP DATABASE of a name.
+    FindDrop {
+        /// The name that the database had when it was dropped.
+        #[arg(long)]
+        database: String,
+    },
     /// Request a copy that is restored to a target; then start pgha-restore.service, which builds it.
     Prepare(RequestArgs),
     /// Build the requested copy and keep it readable (used by the service pgha-restore).
     Run,
     /// Show the state of the copy.
     Status,
-    /// End the recovery of a ready copy if a transaction in progress at its target has locked a table.
+    /// End the recovery of a ready copy if it is for one database, or a transaction in progress has locked a table.
     ReleaseLocks,
     /// Stop and remove the copy.
     Remove {
@@ -60,6 +66,9 @@ pub struct RequestArgs {
     /// Turn the stopped member's data directory into the copy, instead of restoring beside it.
     #[arg(long)]
     in_place: bool,
+    /// Restore only the files that this database needs.
+    #[arg(long, conflicts_with = "in_place")]
+    database: Option<String>,
 }
 
 #[derive(Debug, Args)]
@@ -83,9 +92,9 @@ struct TargetArgs {
 }
 
 impl From<RequestArgs> for Request {
-    fn from(RequestArgs { target, exclusive, timeline, in_place }: RequestArgs) -> Self {
+    fn from(RequestArgs { target, exclusive, timeline, in_place, database }: RequestArgs) -> Self {
         let target = target.time.or(target.lsn).or(target.xid).or(target.name).unwrap_or(Target::Latest);
-        Self { target, exclusive, timeline: timeline.map(Timeline), in_place }
+        Self { target, exclusive, timeline: timeline.map(Timeline), in_place, database }
     }
 }
 
@@ -101,6 +110,7 @@ pub fn execute(command: Command, mut config: Config) -> anyhow::Result<()> {
         match command {
             Command::Catalog => print(listing::catalog(config).await.map_err(Into::into)).map(drop),
             Command::Plan(request) => print(planning::plan(config, &request.into()).await).map(drop),
+            Command::FindDrop { database } => print(Box::pin(last_drop::find(config, &database)).await).map(drop),
             Command::Prepare(request) => print(planning::prepare(config, &request.into()).await).map(drop),
             Command::Run => Box::pin(worker::run(config)).await,
             Command::Status => print(store::read(config).map_err(Into::into)).map(drop),

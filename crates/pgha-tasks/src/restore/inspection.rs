@@ -53,8 +53,9 @@ const OF_DATABASE: [Check; 3] = [
 
 const DATABASES: &str = "SELECT datname::text FROM pg_database WHERE datallowconn AND datconnlimit <> -2";
 
-/// A database that cannot be read is a warning too: the operator may need only the others.
-pub(super) async fn warnings(config: &Config, backup: &Backup) -> Vec<String> {
+/// A database that cannot be read is a warning too: the operator may need only the others. A copy for `only` one
+/// database leaves the rest of the cluster as it is.
+pub(super) async fn warnings(config: &Config, backup: &Backup, only: Option<&str>) -> Vec<String> {
     let mut warnings = Vec::new();
     if backup.has_page_errors {
         let what =
@@ -66,10 +67,12 @@ pub(super) async fn warnings(config: &Config, backup: &Backup) -> Vec<String> {
         ));
     }
     let mut connection = server::connect(config);
-    run(&mut connection, &OF_CLUSTER, "the copy", &mut warnings).await;
+    if only.is_none() {
+        run(&mut connection, &OF_CLUSTER, "the copy", &mut warnings).await;
+    }
     match names(&mut connection, DATABASES).await {
         Ok(databases) => {
-            for database in databases {
+            for database in databases.into_iter().filter(|name| only.is_none_or(|only| only == name)) {
                 let place = format!("the copy's database {database}");
                 run(&mut server::connect_to(config, &database), &OF_DATABASE, &place, &mut warnings).await;
             }

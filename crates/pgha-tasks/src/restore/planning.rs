@@ -10,6 +10,7 @@ use pgha_host::postmaster::Postmaster;
 use pgha_postgres::archive::listing;
 use pgha_postgres::archive::site_state::needs_primary;
 
+use super::partial::Partial;
 use super::store::{self, Record};
 use super::{backup, cluster, layout, programs, removal, space};
 
@@ -56,7 +57,8 @@ pub(super) async fn plan_with(
         route.require_current_version()?;
     }
     programs::for_route(config, &route)?;
-    let room = space::tightest(config, &route, request.in_place)?;
+    let skipped = Partial::of(config, request, &route.backup).await?.map_or(0, |it| it.skipped_bytes(config));
+    let room = space::tightest(config, &route, skipped, request.in_place)?;
     room.check(config)?;
     Ok(Plan {
         request: request.clone(),
@@ -175,5 +177,5 @@ pub(super) fn new_record(config: &Config, plan: Plan, purpose: Purpose, point: O
         failure: None,
         is_running: false,
     };
-    Record { state, point, is_at_end: false, has_left_recovery: false, stop_before: None }
+    Record { state, point, is_at_end: false, has_left_recovery: false, stop_before: None, needs_all_databases: false }
 }

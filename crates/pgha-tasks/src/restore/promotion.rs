@@ -30,6 +30,8 @@ pub async fn promote(config: &Config, id: &CopyId, timeline: Timeline) -> anyhow
     let phases = [Phase::Ready, Phase::Promoting, Phase::Promoted];
     let stored = store::record(config)?;
     stored.iter().try_for_each(|record| record.state.plan.route.require_current_version())?;
+    let is_partial = stored.as_ref().is_some_and(|record| record.state.plan.request.database.is_some());
+    ensure!(!is_partial, "the copy is for one database, and may lack the others; remove it, and restore again");
     let is_only_readable = stored.is_some_and(|record| record.has_left_recovery);
     ensure!(!is_only_readable, "the copy has left recovery to release locks; restore it again");
     let record = store::update(config, id, &phases, |it| it.state.phase = Phase::Promoting)?;

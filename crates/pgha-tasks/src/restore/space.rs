@@ -35,10 +35,11 @@ pub(crate) fn free_and_floor(config: &Config, directory: &Path) -> anyhow::Resul
 }
 
 /// The file system with the least room to spare. The member's own tablespaces tell how the backup is distributed.
-pub(super) fn tightest(config: &Config, route: &Route, in_place: bool) -> anyhow::Result<Room> {
+/// `skipped` bytes of the backup are not restored.
+pub(super) fn tightest(config: &Config, route: &Route, skipped: u64, in_place: bool) -> anyhow::Result<Room> {
     let (own, copy) = (&config.postgres.data_dir, layout::data(config));
     let home = own.parent().unwrap_or(own).to_path_buf();
-    let mut rest = route.backup.database_bytes;
+    let mut rest = route.backup.database_bytes.saturating_sub(skipped);
     // Each part: where it goes, its size, and the space that the copy can reuse there.
     let mut parts = Vec::new();
     for (_, directory) in scratch::tablespace_links(own) {

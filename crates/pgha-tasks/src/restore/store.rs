@@ -48,6 +48,9 @@ pub(super) struct Record {
     /// Replay stops before this record instead of at the target, because no rollback would undo it.
     #[serde(default)]
     pub(super) stop_before: Option<Lsn>,
+    /// The requested database has turned out not to be the backup's of that name.
+    #[serde(default)]
+    pub(super) needs_all_databases: bool,
 }
 
 fn path(config: &Config, name: &str) -> PathBuf {

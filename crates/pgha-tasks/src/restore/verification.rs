@@ -43,7 +43,7 @@ pub(super) async fn test(config: &Config, turn: Turn) -> anyhow::Result<Option<T
         let work = async {
             worker::build(config, record).await?;
             // `pg_amcheck` has to create its extension.
-            locks::end_recovery(config).await?;
+            locks::end_recovery(config, None).await?;
             let copy = server::as_member(config);
             amcheck(&copy).await?;
             let Some(text) = &config.restore.test_query else { return Ok(()) };

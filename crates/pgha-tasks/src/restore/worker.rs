@@ -10,6 +10,7 @@ use pgha_host::files;
 use pgha_postgres::archive::listing;
 use pgha_postgres::system::syncfs::FileSystems;
 
+use super::partial::Partial;
 use super::store::{self, Record};
 use super::{backup, inspection, layout, overshoot, programs, removal, replay, server, space};
 
@@ -124,18 +125,19 @@ pub(super) async fn build(config: &Config, mut record: Record) -> anyhow::Result
     }
 }
 
-/// Returns the record for another attempt if replay has to stop earlier.
+/// Returns the record for another attempt if replay has to stop earlier, or needs more files.
 async fn attempt(config: &Config, record: Record) -> anyhow::Result<Option<Record>> {
-    let (id, route) = (&record.state.id, &record.state.plan.route);
+    let (id, Plan { route, request, .. }) = (&record.state.id, &record.state.plan);
     let config = &programs::for_route(config, route)?;
+    let partial = Partial::of(config, request, &route.backup).await?.filter(|_| !record.needs_all_databases);
     let mut is_at_end = record.is_at_end;
     if record.state.phase == Phase::Restoring || record.has_left_recovery || !layout::control_file(config).exists() {
-        tracing::info!(backup = route.backup.label, target = %record.state.plan.request.target, "restoring");
+        tracing::info!(backup = route.backup.label, target = %request.target, "restoring");
         store::update(config, id, &WORKING, |it| (it.state.phase, it.has_left_recovery) = (Phase::Restoring, false))?;
         store::report(config, &Progress { restored_bytes: 0, ..backup::restored(route) });
         server::kill(config).await?;
         files::remove(&layout::root(config).join(server::CLOSED))?;
-        backup::restore(config, &record.state).await?;
+        backup::restore(config, &record.state, partial.as_ref()).await?;
         is_at_end = false;
     }
     store::report(config, &backup::restored(route));
@@ -164,8 +166,15 @@ async fn attempt(config: &Config, record: Record) -> anyhow::Result<Option<Recor
             warnings.push(format!("cannot check the WAL for an unfinished DROP or setval: {failure}"));
         }
     }
+    if let Some(partial) = partial
+        && partial.is_superseded(config, request).await?
+    {
+        tracing::info!("restoring again with all databases, because another one has the name at the target");
+        let again = |it: &mut Record| (it.needs_all_databases, it.state.phase) = (true, Phase::Restoring);
+        return store::update(config, id, &WORKING, again).map(Some);
+    }
     if record.state.purpose == Purpose::Restore {
-        warnings.extend(Box::pin(inspection::warnings(config, &route.backup)).await);
+        warnings.extend(Box::pin(inspection::warnings(config, &route.backup, request.database.as_deref())).await);
     }
     tracing::info!(lsn = %reached.lsn, timeline = %reached.timeline, "the copy is paused at its target");
     store::update(config, id, &WORKING, |Record { state, is_at_end, .. }| {

@@ -115,6 +115,6 @@ impl RestoreArgs {
         let named = [&self.time, &self.lsn, &self.xid, &self.name].into_iter().flatten().next().cloned();
         let target = named.or(self.latest.then_some(Target::Latest))?;
         let (exclusive, timeline, in_place) = (self.exclusive, self.timeline.map(Timeline), self.in_place);
-        Some(Request { target, exclusive, timeline, in_place })
+        Some(Request { target, exclusive, timeline, in_place, database: None })
     }
 }
