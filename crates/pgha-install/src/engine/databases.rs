@@ -1,5 +1,7 @@
 //! The step of a run that applies the plan's passwords, roles and databases.
 
+use std::cell::Cell;
+
 use crate::engine::apply::{Run, store_state};
 use crate::engine::outcome::Outcome;
 use crate::engine::plan::SqlObject;
@@ -50,9 +52,17 @@ async fn apply_objects(run: &Run<'_>, objects: &SqlObjects<'_>) -> Result<(), Fa
     let is_confirmed = |change: &SqlChange| {
         is_new_clone || change.danger.is_none() || planned.iter().any(|it| it.danger == change.danger)
     };
-    let apply = async |change: &SqlChange| {
-        run.check_interrupt(objects.remote, &change.summary)?;
-        run.timed_step(objects.remote, &change.summary, objects.apply(change)).await
+    let apply = async |changes: &[SqlChange]| {
+        changes.first().map_or(Ok(()), |first| run.check_interrupt(objects.remote, &first.summary))?;
+        let start = |index: usize| Some(run.reporter.start_step(objects.remote.name(), &changes.get(index)?.summary));
+        let current = Cell::new(start(0));
+        let on_done = |index: usize| {
+            if let Some(step) = current.take() {
+                step.done();
+            }
+            current.set(start(index + 1));
+        };
+        objects.apply(changes, on_done).await
     };
     for change in objects.converge(is_confirmed, apply).await? {
         run.remark(format!("left for the next run, because it needs a confirmation: {}", change.summary));

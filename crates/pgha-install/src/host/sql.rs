@@ -163,7 +163,18 @@ impl Psql {
 
     /// Runs statements, and returns their rows: a line for each, with `|` between the columns.
     pub(crate) async fn run(&self, remote: &Remote<'_>, step: &str, sql: &str) -> Result<String, Failure> {
-        let output = self.output(remote, step, sql).await?;
+        self.run_streaming(remote, step, sql, |_| {}).await
+    }
+
+    /// Also passes each line to `on_line` as it arrives.
+    pub(crate) async fn run_streaming(
+        &self,
+        remote: &Remote<'_>,
+        step: &str,
+        sql: &str,
+        on_line: impl Fn(&str),
+    ) -> Result<String, Failure> {
+        let output = self.stream(remote, step, sql, on_line).await?;
         if output.ok() { Ok(output.stdout) } else { Err(remote.failure(step, output.error_summary())) }
     }
 
@@ -187,11 +198,23 @@ impl Psql {
 
     /// Like [`Self::run`], but an error of `psql` is left to the caller.
     pub(crate) async fn output(&self, remote: &Remote<'_>, step: &str, sql: &str) -> Result<Output, Failure> {
+        self.stream(remote, step, sql, |_| {}).await
+    }
+
+    async fn stream(
+        &self,
+        remote: &Remote<'_>,
+        step: &str,
+        sql: &str,
+        on_line: impl Fn(&str),
+    ) -> Result<Output, Failure> {
         // psql would drop the rest of the line, and with it a closing quote.
         if sql.contains('\0') {
             return Err(remote.failure(step, "a name or value contains a NUL character, which PostgreSQL cannot store"));
         }
-        Box::pin(remote.run(step, &self.clone().on(remote.host).command(), sql.as_bytes(), self.timeout)).await
+        let command = self.clone().on(remote.host).command();
+        let output = Box::pin(remote.session.run_streaming(&command, sql.as_bytes(), self.timeout, on_line)).await;
+        output.map_err(|error| remote.broken(step, &error))
     }
 
     /// A command that contains its statements. It is only for a [`Shell`](super::shell::Shell), which is not given arguments.

@@ -109,17 +109,37 @@ impl Reporter {
         step: &str,
         work: impl Future<Output = Result<T, E>>,
     ) -> Result<T, E> {
-        let (step, started) = (step.to_owned(), Instant::now());
-        self.report(&Event::StepStarted { host: host.clone(), step: step.clone() });
+        let step = self.start_step(host, step);
         let done = work.await?;
-        let milliseconds = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
-        self.report(&Event::StepDone { host, step, milliseconds });
+        step.done();
         Ok(done)
+    }
+
+    /// Reports the start of a step of `host`.
+    pub(crate) fn start_step(&self, host: String, step: &str) -> RunningStep<'_> {
+        self.report(&Event::StepStarted { host: host.clone(), step: step.to_owned() });
+        RunningStep { reporter: self, host, step: step.to_owned(), started: Instant::now() }
     }
 
     /// A sink that panicked must not silence the rest of the run.
     fn sinks(&self) -> MutexGuard<'_, Sinks> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A step whose start has been reported.
+pub(crate) struct RunningStep<'a> {
+    reporter: &'a Reporter,
+    host: String,
+    step: String,
+    started: Instant,
+}
+
+impl RunningStep<'_> {
+    /// Reports its success and its duration.
+    pub(crate) fn done(self) {
+        let milliseconds = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
+        self.reporter.report(&Event::StepDone { host: self.host, step: self.step, milliseconds });
     }
 }
 

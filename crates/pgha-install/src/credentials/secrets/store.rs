@@ -119,14 +119,14 @@ impl Secrets {
             && !self.tentative.keys().contains(&key)
     }
 
-    /// Stores the password that was generated for an entry of `[[roles]]`, because the role is about to get it.
-    pub(crate) fn confirm_password(&self, role: &str) -> Result<(), SecretsError> {
-        self.confirm(&role_key(role))
+    /// Stores the passwords that were generated for entries of `[[roles]]`, because the roles are about to get them.
+    pub(crate) fn confirm_passwords(&self, roles: &[&str]) -> Result<(), SecretsError> {
+        self.confirm(roles.iter().copied().map(role_key).collect())
     }
 
     /// The same for the passphrase, because a repository is about to be encrypted with it.
     pub(crate) fn confirm_passphrase(&self) -> Result<(), SecretsError> {
-        self.confirm(REPOSITORY)
+        self.confirm(BTreeSet::from([REPOSITORY.to_owned()]))
     }
 
     /// Whether the file has a passphrase. If not, no repository has been encrypted with it.
@@ -134,18 +134,19 @@ impl Secrets {
         self.values.contains_key(REPOSITORY) && !self.tentative.keys().contains(REPOSITORY)
     }
 
-    fn confirm(&self, key: &str) -> Result<(), SecretsError> {
-        if !self.tentative.keys().contains(key) {
+    fn confirm(&self, mut keys: BTreeSet<String>) -> Result<(), SecretsError> {
+        keys.retain(|key| self.tentative.keys().contains(key));
+        if keys.is_empty() {
             return Ok(());
         }
         // The file may list pending passwords that `values` does not.
         let mut stored = file::read(&self.path)?;
         let mut missing = unknown::listed(&stored);
-        missing.retain(|other| other != key);
+        missing.retain(|key| !keys.contains(key));
         unknown::set(&mut stored, &missing);
-        stored.insert(key.to_owned(), self.get(key).to_owned());
+        stored.extend(keys.iter().map(|key| (key.clone(), self.get(key).to_owned())));
         file::write(&self.path, &stored)?;
-        self.tentative.keys().remove(key);
+        self.tentative.keys().retain(|key| !keys.contains(key));
         self.other_site.as_ref().map_or(Ok(()), |other| other.export(&stored))
     }
 

@@ -84,9 +84,9 @@ fn a_secret_is_not_confirmed_until_it_is_in_the_file() {
     let (path, cluster) = (directory.path().join("t.toml"), pgha_inventory::parse("t", text).unwrap());
     let (secrets, obstacle) = (Secrets::load(&path, &cluster).unwrap(), directory.path().join(".gitignore"));
     std::fs::create_dir(&obstacle).unwrap();
-    assert!(secrets.confirm_password("api").is_err());
-    assert!(secrets.confirm_password("api").is_err() && !secrets.knows_password("api"));
+    assert!(secrets.confirm_passwords(&["api"]).is_err());
+    assert!(secrets.confirm_passwords(&["api"]).is_err() && !secrets.knows_password("api"));
     std::fs::remove_dir(&obstacle).unwrap();
-    secrets.confirm_password("api").unwrap();
+    secrets.confirm_passwords(&["api"]).unwrap();
     assert!(std::fs::read_to_string(secrets.path()).unwrap().contains(secrets.role_password("api")));
 }

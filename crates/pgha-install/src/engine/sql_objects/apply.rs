@@ -2,6 +2,7 @@
 //!
 //! The plan's statements are not reused: it may predate the server, and a new database inherits from its template.
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use pgha_inventory::model::Cluster;
@@ -20,6 +21,10 @@ const MAX_ROUNDS: usize = 4;
 const LOCK_TIMEOUT: &str = "10s";
 /// For one change, such as the copy of a large template.
 const TIMEOUT: Duration = Duration::from_secs(600);
+/// The most changes in one session, which Ctrl-C lets finish.
+const MAX_BATCH: usize = 200;
+/// psql prints this line after each change.
+const DONE: &str = "pgha-change-done";
 
 /// The roles and databases of an inventory, and the server that should have them.
 pub(crate) struct SqlObjects<'a> {
@@ -42,11 +47,11 @@ impl<'a> SqlObjects<'a> {
         Self { psql: self.psql.set("synchronous_commit", "local"), ..self }
     }
 
-    /// Passes each change that `admits` accepts to `apply`, and returns the others.
+    /// Passes the changes that `admits` accepts to `apply`, in groups that can share a session, and returns the others.
     pub(crate) async fn converge(
         &self,
         admits: impl Fn(&SqlChange) -> bool,
-        apply: impl AsyncFn(&SqlChange) -> Result<(), Failure>,
+        apply: impl AsyncFn(&[SqlChange]) -> Result<(), Failure>,
     ) -> Result<Vec<SqlChange>, Failure> {
         let mut rounds = 0;
         loop {
@@ -60,8 +65,8 @@ impl<'a> SqlObjects<'a> {
                     ..self.remote.failure(&first.summary, "it is still needed after it was applied")
                 });
             }
-            for change in &due {
-                Box::pin(apply(change)).await?;
+            for batch in due.chunk_by(shares_session).flat_map(|alike| alike.chunks(MAX_BATCH)) {
+                Box::pin(apply(batch)).await?;
             }
             rounds += 1;
         }
@@ -72,20 +77,41 @@ impl<'a> SqlObjects<'a> {
         Ok(difference(self.cluster, self.secrets, &catalog))
     }
 
-    /// Runs the statements of one change.
-    pub(crate) async fn apply(&self, change: &SqlChange) -> Result<(), Failure> {
-        let step = &change.summary;
-        let psql = self.session().database(change.database.as_deref().unwrap_or("postgres"));
-        let result = match &change.statement {
-            Statement::Plain(sql) => psql.run(self.remote, step, sql).await,
-            Statement::Script(sql) => psql.with_default_search_path().run(self.remote, step, sql).await,
-            Statement::WithPassword { start, role } => {
-                // First, so that no role has a password that an interrupted run has lost.
-                self.secrets.confirm_password(role).map_err(|error| self.remote.failure(step, error.to_string()))?;
-                psql.confidential().run(self.remote, step, &format!("{start} PASSWORD {};", self.verifier(role))).await
+    /// Runs the changes that [`Self::converge`] has grouped, in one session. `on_done` gets the index of each completed one.
+    pub(crate) async fn apply(&self, changes: &[SqlChange], on_done: impl Fn(usize)) -> Result<(), Failure> {
+        let Some(first) = changes.first() else { return Ok(()) };
+        let psql = self.session().database(first.database.as_deref().unwrap_or("postgres"));
+        let psql = match first.statement {
+            Statement::Plain(_) | Statement::Slow(_) => psql,
+            Statement::Script(_) => psql.with_default_search_path(),
+            Statement::WithPassword { .. } => psql.confidential(),
+        };
+        let (mut input, mut roles) = (Vec::new(), Vec::new());
+        for change in changes {
+            input.push(match &change.statement {
+                Statement::Plain(sql) | Statement::Slow(sql) | Statement::Script(sql) => sql.clone(),
+                Statement::WithPassword { start, role } => {
+                    roles.push(role.as_str());
+                    format!("{start} PASSWORD {};", self.verifier(role))
+                }
+            });
+            input.push(format!("\\echo {DONE}"));
+        }
+        // First, so that no role has a password that an interrupted run has lost.
+        let confirmed = self.secrets.confirm_passwords(&roles);
+        confirmed.map_err(|error| self.remote.failure(&first.summary, error.to_string()))?;
+        let done = Cell::new(0);
+        let on_line = |line: &str| {
+            if line == DONE {
+                on_done(done.replace(done.get() + 1));
             }
         };
-        result.map(drop).map_err(|failure| Failure { hint: Some(hint(&failure.cause).to_owned()), ..failure })
+        let result = psql.run_streaming(self.remote, &first.summary, &input.join("\n"), on_line).await;
+        result.map(drop).map_err(|failure| Failure {
+            step: changes.get(done.get()).unwrap_or(first).summary.clone(),
+            hint: Some(hint(&failure.cause).to_owned()),
+            ..failure
+        })
     }
 
     /// Gives those of `roles` that exist the passwords of the secrets file.
@@ -111,6 +137,15 @@ impl<'a> SqlObjects<'a> {
     fn verifier(&self, role: &str) -> String {
         literal(&scram_sha_256(self.secrets.role_password(role).as_bytes()))
     }
+}
+
+/// Starting a session costs far more than a statement on a shared catalog.
+fn shares_session(one: &SqlChange, next: &SqlChange) -> bool {
+    let are_alike = matches!(
+        (&one.statement, &next.statement),
+        (Statement::Plain(_), Statement::Plain(_)) | (Statement::WithPassword { .. }, Statement::WithPassword { .. })
+    );
+    are_alike && one.database.is_none() && next.database.is_none()
 }
 
 fn hint(error: &str) -> &'static str {

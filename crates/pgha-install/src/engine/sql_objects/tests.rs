@@ -82,7 +82,7 @@ impl Operator<'_> {
         secrets.save().unwrap();
         self.write(NEW_DATABASE_FILE_NAME, new_database_query(&cluster, secrets.replication_user()).as_bytes());
         let objects = self.objects(&cluster, &secrets);
-        Box::pin(objects.converge(|_| true, async |change| objects.apply(change).await)).await.unwrap();
+        Box::pin(objects.converge(|_| true, async |changes| objects.apply(changes, |_| {}).await)).await.unwrap();
         assert_eq!(self.summaries(keys).await, [""; 0]);
     }
 
@@ -332,14 +332,14 @@ async fn an_existing_database_is_taken_over_safely() {
         let cluster = cluster(keys);
         let secrets = it.secrets(&cluster);
         let objects = it.objects(&cluster, &secrets);
-        let impatient = async |change: &SqlChange| {
-            let mut change = change.clone();
-            if let Statement::Plain(sql) = &mut change.statement {
+        let impatient = async |changes: &[SqlChange]| {
+            let mut changes = changes.to_vec();
+            if let Statement::Plain(sql) = &mut changes[0].statement {
                 // Shortens the timeout, and fails if there is none.
                 sql.insert_str(0, "SELECT set_config('lock_timeout', (setting::int / 100)::text, false), 1 / setting::int \
                                    FROM pg_settings WHERE name = 'lock_timeout';\n");
             }
-            objects.apply(&change).await
+            objects.apply(&changes, |_| {}).await
         };
         let failure = Box::pin(objects.converge(|_| true, impatient)).await.unwrap_err();
         assert!(failure.to_string().contains("an open transaction holds a lock"), "{failure}");
@@ -493,4 +493,25 @@ fn a_hash_and_a_shared_key_are_no_passwords() {
         conflicts.len() == 4 && conflicts.iter().zip(expected).all(|(it, start)| it.starts_with(start)),
         "{conflicts:?}"
     );
+}
+
+#[tokio::test]
+async fn roles_share_a_session_and_a_failure_names_its_change() {
+    with_operator(async |it| {
+        let keys = "roles = [{ name = 'a' }, { name = 'b' }, { name = 'c' }, { name = 'd' }]";
+        let cluster = cluster(keys);
+        let secrets = it.secrets(&cluster);
+        secrets.save().unwrap();
+        let (objects, done) = (it.objects(&cluster, &secrets), std::cell::RefCell::new(Vec::new()));
+        let raced = async |changes: &[SqlChange]| {
+            it.sql("postgres", "CREATE ROLE c").await;
+            objects.apply(changes, |index| done.borrow_mut().push(changes[index].summary.clone())).await
+        };
+        let failure = Box::pin(objects.converge(|_| true, raced)).await.unwrap_err();
+        assert!(failure.step == "create role c" && failure.cause.contains("already exists"), "{failure}");
+        assert!(done.take().ends_with(&["create role a".to_owned(), "create role b".to_owned()]));
+        assert_eq!(it.secrets(&cluster).role_password("b"), secrets.role_password("b"));
+        it.apply(keys).await;
+    })
+    .await;
 }

@@ -36,7 +36,7 @@ pub(crate) async fn reapply_databases(primary: &Remote<'_>, blueprint: &Blueprin
     objects.set_passwords(&passwords).await?;
     // No plan may have announced that.
     let is_confirmed = |change: &SqlChange| !change.closes_undeclared || change.danger.is_none();
-    let applied = Box::pin(objects.converge(is_confirmed, async |change| objects.apply(change).await)).await;
+    let applied = Box::pin(objects.converge(is_confirmed, async |changes| objects.apply(changes, |_| {}).await)).await;
     // Even after a failure, because the poolers cannot authenticate clients without it.
     restore_pooler_lookup(primary, blueprint).await?;
     let hint =

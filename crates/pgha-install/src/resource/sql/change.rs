@@ -61,6 +61,8 @@ impl SqlChange {
 pub(crate) enum Statement {
     /// Input for psql.
     Plain(String),
+    /// Input that may take minutes, so that a run can be interrupted before and after it.
+    Slow(String),
     /// Runs an extension's script, which may copy the session's initial `search_path` into the database's settings, as
     /// those of `postgis_topology` do. The statement itself looks nothing up on that path.
     Script(String),

@@ -2,7 +2,7 @@
 
 use pgha_inventory::sql_objects::{Database, DatabaseOptions, is_same_locale};
 
-use super::change::{Difference, Name};
+use super::change::{Difference, Name, Statement};
 use super::settings;
 use crate::host::catalog::{Catalog, DatabaseFact};
 use crate::host::sql::{identifier, literal};
@@ -53,7 +53,7 @@ fn create(database: &Database, difference: &mut Difference) {
     let mut summary = vec![format!("create database {} owned by {}", Name(name), Name(owner))];
     sql.extend(template.map(|it| format!("TEMPLATE {}", identifier(it))).into_iter().chain(options.clone()));
     summary.extend(template.map(|it| format!("TEMPLATE {}", Name(it))).into_iter().chain(options));
-    difference.add(ChangeKind::Create, summary.join(", "), format!("{};", sql.join(" ")));
+    difference.add(ChangeKind::Create, summary.join(", "), Statement::Slow(format!("{};", sql.join(" "))));
 }
 
 fn alter(database: &Database, actual: &DatabaseFact, difference: &mut Difference) {
