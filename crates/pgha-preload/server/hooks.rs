@@ -1,7 +1,7 @@
 //! Connects PostgreSQL's hooks to the modules that handle them.
 
-use crate::postgres::{self, Hooks, Signal, TransactionEvent, Worker};
-use crate::{commit, environment, network, new_database, output, phase, replication, workers};
+use crate::postgres::{self, Hooks, Signal, Statement, TransactionEvent, Worker};
+use crate::{commit, ddl, environment, network, new_database, output, phase, replication, workers};
 
 pub(crate) struct Library;
 
@@ -9,6 +9,7 @@ impl Hooks for Library {
     fn server_starts() {
         phase::begin();
         postgres::define_parameter(environment::PARAMETER, environment::REVISION);
+        postgres::define_log_ddl();
     }
 
     fn worker_starts(worker: &Worker) {
@@ -28,6 +29,10 @@ impl Hooks for Library {
 
     fn signal(signal: Signal, is_shutdown: bool) -> bool {
         commit::admits(signal, is_shutdown)
+    }
+
+    fn utility(statement: Statement<'_>) {
+        ddl::log(statement);
     }
 
     fn database_created(database: u32) {

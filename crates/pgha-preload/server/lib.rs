@@ -13,6 +13,7 @@ mod environment;
 
 mod client;
 mod commit;
+mod ddl;
 mod hooks;
 mod log;
 mod network;
@@ -22,6 +23,7 @@ mod phase;
 mod postgres;
 mod replication;
 mod slot;
+mod sql;
 mod wait;
 mod workers;
 

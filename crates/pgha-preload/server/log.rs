@@ -1,6 +1,30 @@
 //! Which parts of a server log entry can quote data. No parameter removes them from a message, and `log_error_verbosity = terse`
 //! would also remove the explanation of a failed start or a lock wait.
 
+use std::ffi::CStr;
+use std::io;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+
+/// How the `application_name` of pgha's own sessions begins.
+const OWN_APPLICATIONS: [&[u8]; 2] = [b" application_name=pgha", b" application_name=pgBackRest "];
+
+/// A text for the log, on the stack. A longer one is truncated.
+pub(crate) struct Line([u8; 8192]);
+
+impl Line {
+    pub(crate) fn new(write: impl FnOnce(&mut &mut [u8]) -> io::Result<()>) -> Self {
+        let mut line = Self([0; 8192]);
+        // The last byte terminates it.
+        let _truncated = write(&mut &mut line.0[..8191]);
+        line
+    }
+
+    pub(crate) fn text(&self) -> &CStr {
+        CStr::from_bytes_until_nul(&self.0).unwrap_or_default()
+    }
+}
+
 /// The SQLSTATEs whose details are about the server: none, connections, deadlocks, resources, object states, operator
 /// intervention, the system, configuration files and corruption.
 const ABOUT_SERVER: [&str; 10] = ["00", "08", "40P01", "53", "55", "57", "58", "F0", "XX001", "XX002"];
@@ -51,6 +75,25 @@ pub(crate) struct Logged<'a> {
 }
 
 impl<'a> Entry<'a> {
+    /// Whether it only records a login or logout of pgha itself, which no parameter can exempt. Of other sessions of the server's
+    /// own user, `connection authorized` and `disconnection` remain; before those, the application is unknown.
+    pub(crate) fn is_own_session(self, is_local_owner: impl FnOnce() -> bool) -> bool {
+        static IS_OWN: AtomicBool = AtomicBool::new(false);
+        let has = |text: &&[u8]| self.message.windows(text.len()).any(|part| part == *text);
+        match self.function {
+            _ if !self.is_log => false,
+            b"PerformAuthentication" => {
+                IS_OWN.store(OWN_APPLICATIONS.iter().any(has) && is_local_owner(), Relaxed);
+                IS_OWN.load(Relaxed)
+            }
+            b"log_disconnections" => IS_OWN.load(Relaxed),
+            _ => {
+                let is_early = [&b"connection received:"[..], b"connection authenticated:"];
+                is_early.iter().any(|start| self.format.starts_with(start)) && is_local_owner()
+            }
+        }
+    }
+
     /// `None` if the entry is logged as it is.
     pub(crate) fn logged(self) -> Option<Logged<'a>> {
         let bare = Logged { instead: None, details: false, log_detail: false, context: b"" };

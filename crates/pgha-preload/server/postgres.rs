@@ -18,7 +18,8 @@ use std::sync::atomic::{AtomicBool, AtomicI32, AtomicPtr, AtomicU8, AtomicU32, A
 use std::time::Duration;
 
 use crate::answer::Uptime;
-use crate::log::Entry;
+use crate::log::{Entry, Line};
+use crate::sql::{Sql, mentions_password};
 
 #[cfg(not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))))]
 compile_error!("the C structures are declared for Linux on x86_64 and aarch64");
@@ -33,6 +34,8 @@ pub(crate) trait Hooks {
     fn transaction(event: TransactionEvent);
     /// In a signal handler, after [`intercept_signals`].
     fn signal(signal: Signal, is_shutdown: bool) -> bool;
+    /// A utility statement is about to run, which is neither a part of another nor in an extension's script.
+    fn utility(statement: Statement<'_>);
     /// The catalog has the row of a new database with this OID.
     fn database_created(database: u32);
     /// A statement calls a function for logical decoding.
@@ -67,6 +70,27 @@ impl Signal {
     fn number(self) -> c_int {
         if self == Self::Cancel { 2 } else { 15 }
     }
+}
+
+/// A utility statement.
+#[derive(Clone, Copy)]
+pub(crate) struct Statement<'a> {
+    pub(crate) tag: &'a CStr,
+    /// A function or a `DO` block runs it.
+    pub(crate) is_nested: bool,
+    text: *const c_char,
+}
+
+impl<'a> Statement<'a> {
+    /// The text that it is from, which can have other statements too.
+    pub(crate) fn sql(self) -> Sql<'a> {
+        // SAFETY: `ProcessUtility` always gets a string, which outlives the hook.
+        sql(unsafe { CStr::from_ptr(self.text) }.to_bytes())
+    }
+}
+
+fn sql(text: &[u8]) -> Sql<'_> {
+    Sql { text, has_escapes: has_setting(c"standard_conforming_strings", b"off") }
 }
 
 /// `XLogRecPtr`.
@@ -241,6 +265,7 @@ unsafe extern "C" {
     safe static MyProcPort: AtomicPtr<c_int>;
     safe static WalReceiverFunctions: AtomicPtr<SendFeedback>;
     safe static SyncRepStandbyNames: AtomicPtr<c_char>;
+    safe static debug_query_string: AtomicPtr<c_char>;
     safe static my_wait_event_info: AtomicPtr<u32>;
     safe static synchronous_commit: AtomicI32;
     safe static log_min_error_statement: AtomicI32;
@@ -256,6 +281,7 @@ unsafe extern "C" {
     safe static CritSectionCount: AtomicU32;
     safe static proc_exit_inprogress: AtomicBool;
     safe static IsBinaryUpgrade: AtomicBool;
+    safe static creating_extension: AtomicBool;
     safe static am_walsender: AtomicBool;
     safe static am_db_walsender: AtomicBool;
 
@@ -264,6 +290,7 @@ unsafe extern "C" {
     safe fn IsLogicalWorker() -> bool;
     safe fn SPI_inside_nonatomic_context() -> bool;
     safe fn ProcessInterrupts();
+    safe fn GetCurrentStatementStartTimestamp() -> i64;
     safe fn GetTopTransactionIdIfAny() -> u32;
     safe fn GetFlushRecPtr(timeline: Option<&mut u32>) -> Lsn;
     safe fn GetBackendTypeDesc(kind: c_int) -> *const c_char;
@@ -287,6 +314,8 @@ unsafe extern "C" {
     fn pnstrdup(text: *const u8, length: usize) -> *const c_char;
     fn errstart(level: c_int, domain: *const c_char) -> bool;
     fn errmsg_internal(format: *const c_char, ...) -> c_int;
+    fn errhidestmt(is_hidden: bool) -> c_int;
+    fn errhidecontext(is_hidden: bool) -> c_int;
     fn errfinish(file: *const c_char, line: c_int, function: *const c_char);
     fn EmitErrorReport();
     fn CreateCommandTag(statement: Opaque) -> c_int;
@@ -297,6 +326,18 @@ unsafe extern "C" {
     fn XLogInsert(manager: u8, info: u8) -> Lsn;
     fn XLogFlush(position: Lsn);
     fn standard_ProcessUtility(_: Opaque, _: Opaque, _: bool, _: c_int, _: Opaque, _: Opaque, _: Opaque, _: Opaque);
+    fn DefineCustomBoolVariable(
+        name: *const c_char,
+        short_description: *const c_char,
+        long_description: *const c_char,
+        variable: *mut bool,
+        value: bool,
+        context: c_int,
+        flags: c_int,
+        check: Opaque,
+        assign: Opaque,
+        show: Opaque,
+    );
     fn DefineCustomStringVariable(
         name: *const c_char,
         short_description: *const c_char,
@@ -361,8 +402,12 @@ static HANDLERS: [OnceLock<Handler>; 2] = [OnceLock::new(), OnceLock::new()];
 static SEND_FEEDBACK: OnceLock<SendFeedback> = OnceLock::new();
 static OBJECT_ACCESS: OnceLock<Option<ObjectAccess>> = OnceLock::new();
 static IS_EXITING: AtomicBool = AtomicBool::new(false);
+/// The parameter `pgha.log_ddl`.
+static LOGS_DDL: AtomicBool = AtomicBool::new(true);
 
 const EOF: c_int = -1;
+/// A parameter with this flag can only be shown by name.
+const NO_SHOW_ALL: c_int = 0x4;
 
 /// Only [`start`] installs the hooks that lead here.
 fn server() -> &'static Server {
@@ -465,8 +510,13 @@ extern "C" fn on_utility<H: Hooks>(
     receiver: Opaque,
     completion: Opaque,
 ) {
+    const TOP_LEVEL: c_int = 0;
+    const SUBCOMMAND: c_int = 3;
     // SAFETY: the statement is a node, and the names of tags are constant strings.
     let tag = unsafe { CStr::from_ptr(GetCommandTagName(CreateCommandTag(statement))) };
+    if context != SUBCOMMAND && !text.is_null() && !creating_extension.load(Relaxed) {
+        H::utility(Statement { tag, is_nested: context != TOP_LEVEL, text: text.cast_const().cast() });
+    }
     if tag == c"COMMIT PREPARED" || tag == c"ROLLBACK PREPARED" {
         H::transaction(TransactionEvent::Commits);
     } else if tag == c"CREATE DATABASE" {
@@ -516,8 +566,8 @@ extern "C" fn on_authentication<H: Hooks>(port: Opaque, status: c_int) {
     }
 }
 
-/// While the statements of errors are not logged, neither are the values in them. The client gets the same report afterwards, so
-/// an abridged one takes its place for the log only.
+/// While the statements of errors are not logged, neither are the values in them; near a password they never are. The client gets
+/// the same report afterwards, so an abridged one takes its place for the log only.
 extern "C" fn on_log(report: *mut Report) {
     const LOG: c_int = 15;
     const FATAL: c_int = 22;
@@ -536,24 +586,42 @@ extern "C" fn on_log(report: *mut Report) {
         message: text(whole.message),
         context: text(whole.context),
     };
-    let Some(logged) = entry.logged().filter(|_| log_min_error_statement.load(Relaxed) > FATAL) else {
+    if entry.is_own_session(is_local_owner) {
+        // SAFETY: as above. A hook may keep a report from the server log.
+        unsafe { (*report).outputs[0] = false };
+        return;
+    }
+    let statement = text(debug_query_string.load(Relaxed).cast_const());
+    // What `log_statement` and `log_min_duration_statement` log ends with the statement.
+    let before_statement =
+        entry.message.strip_suffix(statement).filter(|_| entry.is_log && mentions_password(statement));
+    let omits_values = log_min_error_statement.load(Relaxed) > FATAL;
+    let has_password = || {
+        let parts = [whole.detail, whole.log_detail, whole.context, whole.internal_query].map(text);
+        parts.into_iter().chain((!whole.hides_statement).then_some(statement)).any(mentions_password)
+    };
+    let Some(logged) = entry.logged().filter(|_| omits_values || before_statement.is_some() || has_password()) else {
         if let Some(next) = server().emit_log {
             next(report);
         }
         return;
     };
-    let mut message = [0_u8; 512];
-    if let Some(instead) = logged.instead {
-        // A longer text is truncated, and the last byte terminates it.
-        let mut rest = &mut message[..511];
-        let parts: [&[u8]; 4] = [instead, b" (SQLSTATE ", &state, b", values omitted)"];
-        let _ = parts.into_iter().try_for_each(|part| rest.write_all(part));
-    }
+    let message = Line::new(|out| match (before_statement, logged.instead) {
+        (Some(start), _) => out.write_all(start).and_then(|()| sql(statement).write_without_constants(out)),
+        (None, Some(instead)) => {
+            let parts: [&[u8]; 4] = [instead, b" (SQLSTATE ", &state, b", values omitted)"];
+            parts.into_iter().try_for_each(|part| out.write_all(part))
+        }
+        (None, None) => Ok(()),
+    });
+    // After a syntax error it is unknown where the constants are.
+    let hides_statement = omits_values || whole.hides_statement || statement.is_empty() || state == *b"42601";
+    let shown = Line::new(|out| if hides_statement { Ok(()) } else { sql(statement).write_without_constants(out) });
     let only_if = |is_logged: bool, text: *const c_char| if is_logged { text } else { null() };
     let abridged = Report {
         outputs: [true, false],
-        hides_statement: true,
-        message: if logged.instead.is_some() { message.as_ptr().cast() } else { whole.message },
+        hides_statement,
+        message: if message.text().is_empty() { whole.message } else { message.text().as_ptr() },
         detail: only_if(logged.details, whole.detail),
         log_detail: only_if(logged.log_detail, whole.log_detail),
         hint: only_if(logged.details, whole.hint),
@@ -565,8 +633,10 @@ extern "C" fn on_log(report: *mut Report) {
     // SAFETY: the nested call reads the same report, and frees nothing. PostgreSQL gets its own pointers back.
     unsafe {
         let hook = std::ptr::replace(&raw mut emit_log_hook, server().emit_log);
+        let query = debug_query_string.swap(shown.text().as_ptr().cast_mut(), Relaxed);
         *report = abridged;
         EmitErrorReport();
+        debug_query_string.store(query, Relaxed);
         *report = Report { outputs: [false, whole.outputs[1]], ..whole };
         emit_log_hook = hook;
     }
@@ -654,6 +724,29 @@ pub(crate) fn fail_unreadable(why: Text) {
         errmsg_internal(c"pgha cannot read %s; run pgha-install to repair the file".as_ptr(), why.0);
         errfinish(c"pgha".as_ptr(), 0, c"pgha".as_ptr());
     }
+}
+
+/// Writes a statement to the server log only.
+pub(crate) fn log_ddl(statement: &CStr) {
+    const LOG_SERVER_ONLY: c_int = 16;
+    // SAFETY: this is `ereport`, whose format takes one string.
+    unsafe {
+        if errstart(LOG_SERVER_ONLY, null()) {
+            errmsg_internal(c"DDL: %s".as_ptr(), statement.as_ptr());
+            errhidestmt(true);
+            errhidecontext(true);
+            errfinish(c"pgha".as_ptr(), 0, c"pgha".as_ptr());
+        }
+    }
+}
+
+pub(crate) fn logs_ddl() -> bool {
+    LOGS_DDL.load(Relaxed)
+}
+
+/// It differs for each message of the client: the time of its arrival.
+pub(crate) fn statement_id() -> u64 {
+    GetCurrentStatementStartTimestamp().cast_unsigned()
 }
 
 /// Sends the buffer.
@@ -762,13 +855,23 @@ extern "C" fn on_feedback<H: Hooks>(connection: Opaque, message: *const u8, leng
 /// Defines a parameter that can only be shown by name.
 pub(crate) fn define_parameter(name: &'static CStr, value: &'static CStr) {
     const INTERNAL: c_int = 0;
-    const NO_SHOW_ALL: c_int = 0x4;
     static VARIABLE: AtomicPtr<c_char> = AtomicPtr::new(null_mut());
     let (description, none) = (c"Shows the revision of pgha's library.".as_ptr(), null_mut());
     let (name, variable, value) = (name.as_ptr(), VARIABLE.as_ptr(), value.as_ptr());
     // SAFETY: the strings and the variable are static, and the hooks are optional.
     unsafe {
         DefineCustomStringVariable(name, description, null(), variable, value, INTERNAL, NO_SHOW_ALL, none, none, none);
+    }
+}
+
+/// Defines `pgha.log_ddl`. Like `log_statement`, only a superuser can set it.
+pub(crate) fn define_log_ddl() {
+    const SUPERUSER: c_int = 5;
+    let (name, description) = (c"pgha.log_ddl".as_ptr(), c"Logs DDL statements without their constants.".as_ptr());
+    let (variable, none) = (LOGS_DDL.as_ptr(), null_mut());
+    // SAFETY: the strings and the variable are static, and the hooks are optional.
+    unsafe {
+        DefineCustomBoolVariable(name, description, null(), variable, true, SUPERUSER, NO_SHOW_ALL, none, none, none);
     }
 }
 

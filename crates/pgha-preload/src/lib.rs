@@ -1,5 +1,5 @@
 //! The library that the agent preloads into PostgreSQL, so that no client learns of what a failover can discard, the server
-//! log quotes no data, a new database is closed to `PUBLIC`, a server that is closed to clients runs no background workers, and
+//! log has DDL but no data, a new database is closed to `PUBLIC`, a server that is closed to clients runs no background workers, and
 //! the SQL of a clone cannot use the network.
 //!
 //! Its source is in `server/`, and has no dependencies except the two modules below, which the agent and the simulator share with it.

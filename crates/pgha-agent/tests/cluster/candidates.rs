@@ -153,14 +153,12 @@ async fn a_missing_library_causes_a_failover_only_if_a_standby_has_it() {
     world.configure(&primary, setting(json!(null))).await;
     stays_primary(&mut world, &primary).await;
 
-    // An idle server's log gets almost nothing from the test logins.
-    run(&mut world, &primary, "ALTER SYSTEM SET log_connections = on").await;
-    run(&mut world, &primary, "SELECT pg_reload_conf()").await;
-    let log = world.member(&primary).dir.join("state/postgres.log");
-    let logins = || fs::read_to_string(&log).unwrap().matches("connection received").count();
-    let before = logins();
+    // An idle server gets almost no test logins.
+    let sessions = "SELECT sum(sessions)::int8 FROM pg_stat_database";
+    let before: i64 = session.query_one(sessions, &[]).await.unwrap().get(0);
     stays_primary(&mut world, &primary).await;
-    assert!(logins() - before <= 4, "{} logins\n{}", logins() - before, world.logs());
+    let logins = session.query_one(sessions, &[]).await.unwrap().get::<_, i64>(0) - before;
+    assert!(logins <= 4, "{logins} logins\n{}", world.logs());
 
     session.batch_execute("ALTER SYSTEM SET session_preload_libraries = missing").await.unwrap();
     session.batch_execute("SELECT pg_reload_conf()").await.unwrap();
