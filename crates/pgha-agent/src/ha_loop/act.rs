@@ -486,7 +486,9 @@ async fn remove_leftovers(context: Arc<Context>, cluster: Arc<Cluster>) {
     let (alone, within) = (context.copying.lock().await, context.clone());
     let removed = tokio::task::spawn_blocking(move || {
         let (postgres, new) = (&within.config.postgres, within.new_data_dir());
-        runtime::new()?.block_on(old_data::remove(&within, &cluster))?;
+        let runtime = runtime::new()?;
+        runtime.block_on(jobs::repository_clone::remove_leftovers(&within));
+        runtime.block_on(old_data::remove(&within, &cluster))?;
         external::remove(&new, &[&postgres.data_dir], postgres.version).with_context(|| new.display().to_string())
     });
     let removed = removed.await;

@@ -1,5 +1,5 @@
-//! Clones the upstream with `pg_basebackup`. The clone is created next to the old data directory, and replaces it only
-//! when it is complete.
+//! Clones the upstream with `pg_basebackup`, or from the repository. The clone is created next to the old data directory, and
+//! replaces it only when it is complete.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use pgha_tasks::restore::removal;
 use super::error::JobError;
 use super::run::{RunError, run};
 use super::writable::check_writable;
-use super::{foreign_config, source, source_version};
+use super::{foreign_config, repository_clone, source, source_version};
 use crate::context::Context;
 use crate::monitors::readiness::preflight;
 
@@ -65,6 +65,9 @@ pub(crate) async fn clone(
     // A member's own data, or a standby of a foreign source, may have the only intact copy of a page.
     let accepts_damage = from.foreign.is_none() && !step(|| data_dir.join("PG_VERSION").exists()).await;
     let mut verifies = true;
+    let report = preflight::ask(&from.name.to_string(), its_agent.as_ref()).await;
+    // A restore cannot limit its rate.
+    let mut restorable = report.as_ref().filter(|_| !from.is_source() && rate.is_none());
     let disk = loop {
         step(|| external::remove(&new, &[data_dir, &old], version)).await.map_err(JobError::file(&new))?;
         let places =
@@ -73,8 +76,16 @@ pub(crate) async fn clone(
         let above =
             new.parent().map(Path::to_path_buf).into_iter().chain(external::wal::home(wal_dir, &[data_dir, &old]));
         check_writable(wanted.clone().into_iter().chain(above)).await?;
-        preflight::clone(&context, &from.name.to_string(), its_agent.as_ref()).await.map_err(JobError::environment)?;
         let disk = step(|| FileSystems::around(&new)).await.map_err(JobError::file(&new))?;
+        if let Some(report) = restorable.take() {
+            if repository_clone::restore(&context, report).await {
+                break disk;
+            }
+            // The next round removes what it has left in the new data directory and the tablespaces.
+            continue;
+        }
+        repository_clone::remove_leftovers(&context).await;
+        preflight::clone(&context, &from.name.to_string(), report.as_ref()).map_err(JobError::environment)?;
         let mut args = vec![
             format!("--pgdata={}", new.display()),
             format!("--dbname={}", context.conf.copy_source(&from)),

@@ -6,8 +6,10 @@ use std::sync::Arc;
 use pgha_client::Client;
 use pgha_core::diagnostics::failure::Class;
 use pgha_core::observation::DataDirHistory;
+use pgha_core::types::lsn::Lsn;
 use pgha_postgres::config::bounds::Bounds;
 use pgha_postgres::config::upstream::UpstreamServer;
+use pgha_postgres::datadir::control::ControlData;
 use pgha_postgres::datadir::external::{self, tablespaces};
 use pgha_postgres::datadir::{abandoned_wal, control, own_files, wal_end};
 use pgha_postgres::discarded::save::{TOO_LARGE, save_wal};
@@ -20,9 +22,10 @@ use pgha_postgres::validation::validator::Reader;
 
 use super::error::JobError;
 use super::foreign_config;
+use super::rewind_relay::Relay;
 use super::run::run_with;
-use super::source;
 use super::writable::check_writable;
+use super::{source, surplus_wal};
 use crate::context::Context;
 use crate::monitors::readiness::preflight;
 
@@ -86,9 +89,17 @@ pub(crate) async fn rewind(
     let bounds = Bounds::for_recovery(BTreeMap::new(), &context.config.postgres).await;
     let validated = step(|| validate(&context, &parameters, &bounds, Reader::NextStart)).await;
     step(|| context.conf.write_for_start(&validated, &bounds)).await.map_err(JobError::file(data_dir))?;
+    let relay = match divergence.as_ref().filter(|_| from.foreign.is_none()) {
+        Some(divergence) => open_relay(&context, &from, divergence)
+            .await
+            .inspect_err(|error| tracing::warn!("pg_rewind will copy all of the source's pg_wal: {error:#}"))
+            .ok(),
+        None => None,
+    };
+    let conninfo = relay.as_ref().map_or_else(|| context.conf.rewind_source(&from), Relay::conninfo);
     let mut args = vec![
         format!("--target-pgdata={}", data_dir.display()),
-        format!("--source-server={}", context.conf.rewind_source(&from)),
+        format!("--source-server={conninfo}"),
         "--progress".to_owned(),
         "--no-sync".to_owned(),
     ];
@@ -98,7 +109,15 @@ pub(crate) async fn rewind(
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let all_aside = step(|| own_files::set_aside_for_rewind(data_dir)).await.map_err(JobError::file(data_dir))?;
     // After a crash it runs a server, whose libraries may need the variables.
-    let ran = run_with(&context.program("pg_rewind"), &args, &context.environment.variables).await;
+    let mut variables = context.environment.variables.clone();
+    // The relay negotiates no other version.
+    variables.push(("PGMAXPROTOCOLVERSION".to_owned(), "3.0".to_owned()));
+    let program = context.program("pg_rewind");
+    let running = run_with(&program, &args, &variables);
+    let ran = match relay {
+        Some(relay) => Box::pin(relay.serve(running)).await,
+        None => running.await,
+    };
     if ran.is_ok() && all_aside {
         step(|| own_files::drop_sources(data_dir, data_dir)).await.map_err(JobError::file(data_dir))?;
     }
@@ -144,4 +163,17 @@ pub(crate) async fn rewind(
     let moved = said.lines().find(|line| line.contains("need to copy") || line.contains("no rewind required"));
     tracing::info!(source = %from.name, moved = moved.unwrap_or("nothing"), "rewound");
     Ok(())
+}
+
+/// A connection on which `pg_rewind` does not see the source's surplus WAL.
+async fn open_relay(context: &Context, from: &UpstreamServer, divergence: &Divergence) -> anyhow::Result<Relay> {
+    let control = ControlData::read(&context.config.postgres.bin_dir, &context.config.postgres.data_dir).await?;
+    // Recovery begins at the last checkpoint before the fork point, which is this one or a later one.
+    let checkpoint = control.control()?.0.checkpoint;
+    let is_common = divergence.point().is_some_and(|fork| checkpoint < fork.at);
+    let redo = if is_common { control.field("Latest checkpoint's REDO location")? } else { Lsn::INVALID };
+    // The names of files must not be converted.
+    let sql = format!("{}; SET client_encoding = 'SQL_ASCII'", surplus_wal::QUERY);
+    let (session, answer) = source::open(context, from, &sql).await.map_err(JobError::from)?;
+    Ok(Relay::listen(&context.config.run_dir, session, surplus_wal::paths(&answer, redo, divergence))?)
 }

@@ -1,5 +1,6 @@
 //! Queries the source server of a rewind or a slot copy, as the rewind role.
 
+use std::io;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -9,13 +10,18 @@ use pgha_postgres::client::psql::{self, Rows};
 use pgha_postgres::client::session;
 use pgha_postgres::config::upstream::UpstreamServer;
 use pgha_postgres::credentials::tls;
-use tokio::task::{JoinError, JoinHandle};
-use tokio_postgres::config::{ChannelBinding, SslMode};
+use socket2::{SockRef, TcpKeepalive};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::task::JoinError;
+use tokio_postgres::config::{ChannelBinding, SslMode, SslNegotiation};
 use tokio_postgres::error::SqlState;
-use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
+use tokio_postgres::tls::{MakeTlsConnect, TlsConnect as _};
+use tokio_postgres::{Client, Connection, NoTls, SimpleQueryMessage};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::error::JobError;
+use super::lent_stream::Lent;
 use crate::context::Context;
 
 /// Timeout of a query, including the connection.
@@ -27,16 +33,24 @@ const CROWDED_TIMEOUT: Duration = Duration::from_secs(60);
 /// Between two attempts, each of which that source logs.
 const CROWDED_PAUSE: Duration = Duration::from_millis(500);
 
-/// A connection that ends with it.
-struct Source {
-    client: Client,
-    connection: JoinHandle<Result<(), tokio_postgres::Error>>,
-}
+/// An interrupted rewind needs a clone, so a session outlasts a short network outage.
+const TCP_TIMEOUT: Duration = Duration::from_secs(30);
+const KEEPALIVE: TcpKeepalive =
+    TcpKeepalive::new().with_time(Duration::from_secs(10)).with_interval(Duration::from_secs(5));
 
-impl Drop for Source {
-    fn drop(&mut self) {
-        self.connection.abort();
-    }
+/// The length and the code of an `SSLRequest`.
+const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
+
+/// A connection with or without TLS.
+pub(super) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
+
+/// A session that is ready for its next query.
+pub(super) struct Session {
+    pub(super) stream: Box<dyn Stream>,
+    /// Its `server_version`.
+    pub(super) version: String,
 }
 
 /// Why it has not answered.
@@ -47,48 +61,70 @@ enum SourceError {
     Tls(#[from] TlsError),
     #[error("reading the certificates: {0}")]
     Reader(#[from] JoinError),
+    #[error(transparent)]
+    Network(#[from] io::Error),
     /// The connection, or the other PostgreSQL.
     #[error("{}", describe(.0))]
     Postgres(#[from] tokio_postgres::Error),
 }
 
-/// Connects to its database `postgres`.
-async fn connect(context: &Context, source: &UpstreamServer) -> Result<Source, SourceError> {
+async fn connect(context: &Context, source: &UpstreamServer, sql: &str) -> Result<(Session, Rows), SourceError> {
     let mut config = tokio_postgres::Config::new();
     config
-        .host(&source.host)
-        .port(source.port)
         .user(&context.config.postgres.rewind_user)
         .password(&context.reloadable.current().secrets.rewind_password)
         .dbname("postgres")
         .application_name("pgha")
         .options(session::options(context.config.postgres.version));
+    let mut tcp = TcpStream::connect((source.host.as_str(), source.port)).await?;
+    tcp.set_nodelay(true)?;
+    SockRef::from(&tcp).set_tcp_keepalive(&KEEPALIVE)?;
+    SockRef::from(&tcp).set_tcp_user_timeout(Some(TCP_TIMEOUT))?;
     let Some(certificates) = context.conf.certificates(source) else {
-        let (client, connection) = config.connect(NoTls).await?;
-        return Ok(Source { client, connection: tokio::spawn(connection) });
+        let (version, rows) = ask(config.connect_raw(&mut tcp, NoTls).await?, sql).await?;
+        return Ok((Session { stream: Box::new(tcp), version }, rows));
     };
     // The caller may be a task on the HA loop's thread, which must not wait for a disk.
     let certificates = certificates.clone();
-    let connector = MakeRustlsConnect::new(tokio::task::spawn_blocking(move || tls::client(&certificates)).await??);
-    config.ssl_mode(SslMode::Require).channel_binding(ChannelBinding::Require);
-    let (client, connection) = config.connect(connector).await?;
-    Ok(Source { client, connection: tokio::spawn(connection) })
+    let mut connector = MakeRustlsConnect::new(tokio::task::spawn_blocking(move || tls::client(&certificates)).await??);
+    tcp.write_all(&SSL_REQUEST).await?;
+    if tcp.read_u8().await? != b'S' {
+        return Err(io::Error::other("server does not support TLS").into());
+    }
+    let Ok(connector) = MakeTlsConnect::<TcpStream>::make_tls_connect(&mut connector, &source.host);
+    let mut stream = connector.connect(tcp).await?;
+    // With direct negotiation, the library leaves the first stream alone.
+    config.ssl_mode(SslMode::Require).ssl_negotiation(SslNegotiation::Direct).channel_binding(ChannelBinding::Require);
+    let (version, rows) = ask(config.connect_raw(tokio::io::empty(), Lent(&mut stream)).await?, sql).await?;
+    Ok((Session { stream: Box::new(stream), version }, rows))
 }
 
-/// Runs statements, and returns their rows.
+/// Returns the server's version and the rows. It does not end the session.
+async fn ask<S: Stream, T: Stream>(
+    (client, mut connection): (Client, Connection<S, T>),
+    sql: &str,
+) -> Result<(String, Rows), SourceError> {
+    let version = connection.parameter("server_version").unwrap_or_default().to_owned();
+    tokio::select! {
+        messages = client.simple_query(sql) => Ok((version, messages?.iter().filter_map(values).collect())),
+        ended = &mut connection => Err(ended.map_or_else(Into::into, |()| io::Error::other("connection closed").into())),
+    }
+}
+
+/// Connects to the database `postgres` of a server that pgha manages, runs statements, and returns their rows.
+pub(super) async fn open(context: &Context, source: &UpstreamServer, sql: &str) -> Result<(Session, Rows), Failure> {
+    match tokio::time::timeout(TIMEOUT, Box::pin(connect(context, source, sql))).await {
+        Ok(opened) => opened.map_err(|error| Failure::new(class(&error), error.to_string())),
+        Err(_) => Err(Failure::new(Class::Unreachable, format!("no response within {TIMEOUT:?}"))),
+    }
+}
+
+/// Runs statements on any source, and returns their rows.
 pub(super) async fn query(context: &Context, source: &UpstreamServer, sql: &str) -> Result<Rows, Failure> {
     if source.foreign.is_some() {
         return psql::run(&context.config, &context.conf.rewind_source(source), &[sql]).await;
     }
-    let asked = async {
-        let source = connect(context, source).await?;
-        Ok::<_, SourceError>(source.client.simple_query(sql).await?)
-    };
-    match tokio::time::timeout(TIMEOUT, Box::pin(asked)).await {
-        Ok(Ok(messages)) => Ok(messages.iter().filter_map(values).collect()),
-        Ok(Err(error)) => Err(Failure::new(class(&error), error.to_string())),
-        Err(_) => Err(Failure::new(Class::Unreachable, format!("no response within {TIMEOUT:?}"))),
-    }
+    Ok(open(context, source, sql).await?.1)
 }
 
 fn values(message: &SimpleQueryMessage) -> Option<Vec<String>> {
@@ -138,8 +174,12 @@ pub(super) async fn write_wal(context: &Context, source: &UpstreamServer) {
 
 /// Classifies a failed connection or query.
 fn class(error: &SourceError) -> Class {
-    let SourceError::Postgres(error) = error else { return Class::Environment };
-    match error.code() {
+    let code = match error {
+        SourceError::Tls(_) | SourceError::Reader(_) => return Class::Environment,
+        SourceError::Network(_) => None,
+        SourceError::Postgres(error) => error.code(),
+    };
+    match code {
         None => Class::Unreachable,
         Some(code) if *code == SqlState::TOO_MANY_CONNECTIONS => Class::Crowded,
         Some(code) if *code == SqlState::CANNOT_CONNECT_NOW || *code == SqlState::ADMIN_SHUTDOWN => Class::Unreachable,

@@ -15,7 +15,7 @@ use pgha_postgres::system::runtime;
 use serde::Serialize;
 
 use super::test_turn::{self, Turn};
-use super::{last_drop, locks, planning, removal, store, verification, worker};
+use super::{last_drop, locks, planning, removal, standby, store, verification, worker};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -51,6 +51,9 @@ pub enum Command {
     },
     /// Show the result of the last restore test on this member.
     LastTest,
+    /// Restore the data of a standby (used by the agent for a clone).
+    #[command(hide = true)]
+    Standby(standby::Shape),
 }
 
 #[derive(Debug, Args)]
@@ -122,6 +125,7 @@ pub fn execute(command: Command, mut config: Config) -> anyhow::Result<()> {
                 None => Ok(()),
             },
             Command::LastTest => print(Ok(store::last_test(config))).map(drop),
+            Command::Standby(shape) => Box::pin(standby::create(config, shape)).await,
         }
     })
 }

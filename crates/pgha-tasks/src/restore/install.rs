@@ -74,7 +74,7 @@ fn replace(config: &Config, in_place: bool) -> anyhow::Result<()> {
 }
 
 /// Moves the copy's tablespaces to where a clone has them.
-fn rename_tablespaces(config: &Config) -> io::Result<()> {
+pub(super) fn rename_tablespaces(config: &Config) -> io::Result<()> {
     let links = scratch::tablespace_links(&layout::data(config));
     for (link, directory) in links.into_iter().filter(|(_, directory)| directory.ends_with(layout::IN_TABLESPACE)) {
         let (new, next_link) = (directory.with_file_name(tablespaces::NEW), layout::root(config).join("link"));

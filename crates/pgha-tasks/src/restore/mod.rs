@@ -22,6 +22,7 @@ pub mod removal;
 mod replay;
 pub(crate) mod server;
 pub(crate) mod space;
+pub mod standby;
 pub mod store;
 mod test_turn;
 pub(crate) mod verification;

@@ -18,6 +18,7 @@ pub(crate) fn source_report(context: &Context) -> SourceReport {
         rewind_obstacle: scan.blocking(|it| it.rewind_source).map(Obstacle::to_string),
         clone_obstacle: scan.blocking(|it| it.clone_source).map(Obstacle::to_string),
         bytes: scan.bytes,
+        files: Some(scan.files),
     }
 }
 
@@ -53,8 +54,8 @@ pub(crate) async fn rewind(context: &Context, name: &str, agent: Option<&Client>
     shortage.map_or(Ok(()), |it| Err(Blocked::UntilFixed(no_space("rewind", &it, "free some space"))))
 }
 
-/// The same for a clone.
-pub(crate) async fn clone(context: &Context, name: &str, agent: Option<&Client>) -> Result<(), String> {
+/// The same for `pg_basebackup` from a member that has made this report.
+pub(crate) fn clone(context: &Context, name: &str, source: Option<&SourceReport>) -> Result<(), String> {
     let data_dir = &context.config.postgres.data_dir;
     if data_dir.exists()
         && let Some(obstacle) =
@@ -62,7 +63,7 @@ pub(crate) async fn clone(context: &Context, name: &str, agent: Option<&Client>)
     {
         return Err(refusal("clone", "this member", obstacle));
     }
-    let Some(source) = ask(name, agent).await else { return Ok(()) };
+    let Some(source) = source else { return Ok(()) };
     if let Some(obstacle) = &source.clone_obstacle {
         return Err(refusal("clone", name, obstacle));
     }
@@ -70,7 +71,8 @@ pub(crate) async fn clone(context: &Context, name: &str, agent: Option<&Client>)
     space::for_clone(data_dir, &source.bytes).map_or(Ok(()), |it| Err(no_space("clone", &it, &advice)))
 }
 
-async fn ask(name: &str, agent: Option<&Client>) -> Option<SourceReport> {
+/// Has the agent of the member `name` scan its files.
+pub(crate) async fn ask(name: &str, agent: Option<&Client>) -> Option<SourceReport> {
     let report = agent?.source().await;
     report.inspect_err(|error| tracing::warn!(source = name, %error, "cannot check the source's files")).ok()
 }

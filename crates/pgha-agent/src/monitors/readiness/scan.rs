@@ -65,6 +65,8 @@ pub(super) struct Scan {
     pub(super) obstacles: Vec<Obstacle>,
     /// The disk space that a copy needs for [`DATA`], [`WAL`] and each tablespace directory.
     pub(super) bytes: BTreeMap<String, u64>,
+    /// The number of entries.
+    pub(super) files: u64,
 }
 
 impl Scan {
@@ -210,6 +212,7 @@ impl Walk<'_> {
         let has_tablespaces = directory.level == 1 && directory.path.ends_with("pg_tblspc");
         let (mut bytes, mut unlogged) = (0, 0);
         for found in listing.map_while(Result::ok) {
+            self.scan.files += 1;
             let name = found.file_name();
             let metadata = found.metadata();
             // Nearly all files are forks of relations, and the pause between scans depends on what they cost.

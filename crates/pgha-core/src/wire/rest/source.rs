@@ -16,6 +16,8 @@ pub struct SourceReport {
     pub clone_obstacle: Option<String>,
     /// The size of the data directory (`.`), of `pg_wal`, and of each tablespace by its directory.
     pub bytes: BTreeMap<String, u64>,
+    /// The number of files and directories. Agents of 1.0.0 do not count them.
+    pub files: Option<u64>,
 }
 
 document!(SourceReport, "the body of /pgha/source", "a JSON object with `bytes`");
