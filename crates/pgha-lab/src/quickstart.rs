@@ -55,8 +55,13 @@ impl<'a> Quickstart<'a> {
             init.arg(self.lab.host(name)?.address().to_string());
         }
         command::run(&mut init)?;
+        self.add_to_postgres("superuser = [\"10.77.0.0/24\"]")
+    }
+
+    /// Adds a line to the inventory's `[postgres]`.
+    pub fn add_to_postgres(&self, line: &str) -> Result<()> {
         let text = fs::read_to_string(&self.inventory).map_err(Error::io("reading", &self.inventory))?;
-        let text = text.replace("\n[postgres]\n", "\n[postgres]\nsuperuser = [\"10.77.0.0/24\"]\n");
+        let text = text.replace("\n[postgres]\n", &format!("\n[postgres]\n{line}\n"));
         fs::write(&self.inventory, text).map_err(Error::io("writing", &self.inventory))
     }
 

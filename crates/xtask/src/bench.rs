@@ -16,7 +16,7 @@ use pgha_lab::{
     peer::{Model, PATRONI, Profile, Programs, admit, install_patroni},
     quickstart::{Quickstart, VIRTUAL_IP, WRITE_PORT, move_virtual_ip},
     release::{self, Debian},
-    workload::{load, sessions::Port},
+    workload::{crowd, load, sessions::Port},
 };
 
 use crate::{disturb, packages, report, shell, stage};
@@ -51,7 +51,8 @@ pub(crate) struct Options {
     selection: disturb::Selection,
     /// Measure only these comma-separated faults: switchover, postmaster-killed, postgres-frozen, agent-killed,
     /// agent-frozen, agent-kept-frozen, power-loss, sync-power-loss, async-power-loss, power-loss-series,
-    /// zookeeper-leader-lost-with-primary, host-frozen, network-cut, sync-network-cut, async-network-cut, blackout, power-on
+    /// zookeeper-leader-lost-with-primary, host-frozen, network-cut, sync-network-cut, async-network-cut, blackout, power-on,
+    /// power-on-after-20. Only on request, because they raise `max_connections` for the whole run: switchover-200, switchover-2000
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Number of trials per fault for pgha, of which the median is reported; Patroni gets one
@@ -240,6 +241,9 @@ impl Bench<'_> {
         let lab = Lab::up(&DATABASES)?;
         let quickstart = Quickstart::of(&lab)?;
         quickstart.init(self.programs, &["--virtual-ip", &VIRTUAL_IP.to_string()])?;
+        if self.subjects.iter().any(|subject| subject.connections > 0) {
+            quickstart.add_to_postgres(&format!("parameters.max_connections = {}", crowd::MAX_CONNECTIONS))?;
+        }
         quickstart.install(programs)?;
         let cluster = quickstart.cluster((VIRTUAL_IP, WRITE_PORT).into())?;
         let application = Application { uri: quickstart.printed("Connect")?, login: quickstart.application(&cluster)? };
@@ -342,8 +346,10 @@ fn chosen(only: &[String]) -> Result<Vec<&'static Subject>> {
         let names: Vec<_> = all.iter().map(|subject| subject.slug).collect();
         bail!("there is no benchmark `{unknown}`; choose from {}", names.join(", "));
     }
-    let mut chosen: Vec<_> =
-        all.iter().filter(|subject| only.is_empty() || only.iter().any(|slug| slug == subject.slug)).collect();
+    let is_chosen = |subject: &&Subject| {
+        if only.is_empty() { subject.connections == 0 } else { only.iter().any(|slug| slug == subject.slug) }
+    };
+    let mut chosen: Vec<_> = all.iter().filter(is_chosen).collect();
     chosen.sort_by_key(|subject| !subject.needs_new_cluster());
     Ok(chosen)
 }
@@ -356,7 +362,7 @@ mod tests {
     fn the_rejoin_is_measured_before_any_other_failover() {
         let order = |only: &[String]| chosen(only).unwrap().iter().map(|subject| subject.slug).collect::<Vec<_>>();
         assert_eq!(order(&[])[0], "power-on");
-        assert_eq!(order(&[]).len(), SUBJECTS.len());
+        assert_eq!(order(&[]).len(), SUBJECTS.len() - 2);
         let only = ["blackout", "power-on", "switchover"].map(str::to_owned);
         assert_eq!(order(&only), ["power-on", "switchover", "blackout"]);
     }

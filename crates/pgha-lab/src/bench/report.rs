@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use super::{
     disturbance_table::disturbance_table,
     figures::Figures,
-    subject::{SUBJECTS, Subject},
+    subject::{CROWDS, SUBJECTS, Subject},
     throughput::Throughput,
     usage::{Rest, Usage},
 };
@@ -137,6 +137,11 @@ impl Report {
             let lost =
                 figures.iter().map(|figures| figures.map_or("–".to_owned(), |figures| figures.lost.to_string()));
             *text += &format!("{row} {} |\n", lost.collect::<Vec<_>>().join(", "));
+        }
+        for side in &self.sides {
+            let [few, many] = CROWDS.map(|slug| Some(side.entry(slug)?.figures.as_ref()?.seconds));
+            let sentence = |ratio: f64| format!("\n{}: ten times the connections give {ratio:.1} times the outage.\n", side.name);
+            text.extend(ratio(many, few).map(sentence));
         }
         for failure in failures {
             *text += &format!("\n**Not measured**: {failure}\n");

@@ -20,12 +20,15 @@ use crate::{
     },
     quickstart::move_virtual_ip,
     wait::until,
+    workload::{Workload, crowd},
 };
 
 /// The subject whose trials follow each other without a pause.
 const SERIES: &str = "power-loss-series";
 /// The subject that times the rejoin of a former primary.
 const REJOIN: &str = "power-on";
+/// The subjects that differ only in their number of connections.
+pub(super) const CROWDS: [&str; 2] = ["switchover-200", "switchover-2000"];
 
 /// One fault of the benchmark.
 #[derive(Debug)]
@@ -40,6 +43,10 @@ pub struct Subject {
     victim: fn(&Complete) -> &String,
     /// Injects the fault. Returns the measured seconds if they are not the write outage.
     inject: fn(&Trial<'_>) -> Result<Option<f64>>,
+    /// The switchovers before each trial. Each leaves a timeline in `pg_wal`, as a failover does.
+    switchovers: u32,
+    /// The direct connections besides the measured clients.
+    pub connections: u32,
 }
 
 /// A healthy cluster under load.
@@ -64,8 +71,8 @@ impl Trial<'_> {
 }
 
 impl Subject {
-    /// Whether earlier trials would change its result. `pg_rewind` copies all of `pg_wal`, which grows with each failover,
-    /// and the compared clusters get different numbers of trials.
+    /// Whether earlier trials would change its result. Patroni's `pg_rewind` copies all of `pg_wal`, which grows with each
+    /// failover.
     pub fn needs_new_cluster(&self) -> bool {
         self.slug == REJOIN
     }
@@ -77,11 +84,11 @@ const fn of_primary(
     ensemble_leader: EnsembleLeader,
     inject: fn(&Trial<'_>) -> Result<Option<f64>>,
 ) -> Subject {
-    Subject { slug, name, ensemble_leader, victim: |roles| &roles.primary, inject }
+    Subject { slug, name, ensemble_leader, victim: |roles| &roles.primary, inject, switchovers: 0, connections: 0 }
 }
 
 /// All faults of the benchmark.
-pub const SUBJECTS: [Subject; 17] = [
+pub const SUBJECTS: [Subject; 20] = [
     of_primary("switchover", "planned switchover", Anywhere, switchover),
     of_primary("postmaster-killed", "postmaster killed", Anywhere, postmaster_killed),
     of_primary("postgres-frozen", "PostgreSQL frozen", Anywhere, postgres_frozen),
@@ -121,6 +128,12 @@ pub const SUBJECTS: [Subject; 17] = [
     },
     of_primary("blackout", "all database hosts lose power and reboot", Anywhere, blackout),
     of_primary(REJOIN, "time from power-on until a former primary streams", Anywhere, power_on),
+    Subject {
+        switchovers: 20,
+        ..of_primary("power-on-after-20", "time from power-on until a former primary streams, after 20 switchovers", Anywhere, power_on)
+    },
+    Subject { connections: 200, ..of_primary(CROWDS[0], "switchover with 200 connections", Anywhere, switchover) },
+    Subject { connections: 2000, ..of_primary(CROWDS[1], "switchover with 2,000 connections", Anywhere, switchover) },
 ];
 
 /// Runs one trial on a healthy cluster.
@@ -131,6 +144,11 @@ pub fn measure(
     application: &Application,
 ) -> Result<Figures> {
     let is_series = subject.slug == SERIES;
+    for _ in 0..subject.switchovers {
+        let Complete { primary, sync, other } = cluster.await_complete(COMPLETE)?;
+        software.switch_over(&cluster.host(&other)?, &primary, &sync)?;
+        cluster.await_successor(&primary, COMPLETE)?;
+    }
     let has_settled = if subject.ensemble_leader == BesidePrimary {
         leave_zookeeper_alone(cluster)?;
         false
@@ -141,6 +159,10 @@ pub fn measure(
     let (before, settled) = (cluster.await_complete(COMPLETE)?, Instant::now());
     let victim = cluster.host((subject.victim)(&before))?;
     move_virtual_ip(cluster, software, &victim)?;
+    let connections = subject.connections;
+    let others = (connections > 0).then(|| crowd::start(cluster, &application.login, connections)).transpose()?;
+    let await_others = || others.as_ref().map_or(Ok(()), |_| crowd::await_connected(cluster, connections));
+    await_others()?;
     if !(is_series && has_settled) {
         thread::sleep(QUIET.saturating_sub(settled.elapsed()));
     }
@@ -154,14 +176,18 @@ pub fn measure(
         // A write gap during the move of ZooKeeper's leader counts, too.
         await_separation(cluster)?;
     }
+    // So does one while the other clients log in again.
+    await_others()?;
     let outcome = clients.finish()?;
+    let others = others.map(Workload::finish).transpose()?;
+    let reports = || outcome.reports.iter().chain(&others);
     let seconds = measured.unwrap_or(outcome.gap);
     Ok(Figures {
         seconds,
         trials: vec![seconds],
         surviving: measured.is_none().then_some(outcome.surviving_gap).into_iter().collect(),
-        acknowledged: outcome.reports.iter().map(|report| report.acknowledged).sum(),
-        lost: outcome.reports.iter().map(|report| report.lost).sum(),
+        acknowledged: reports().map(|report| report.acknowledged).sum(),
+        lost: reports().map(|report| report.lost).sum(),
         summary: if after.primary == primary {
             format!("{primary} remained primary")
         } else {
@@ -291,6 +317,6 @@ mod tests {
     fn names_are_unique_and_fit_for_command_lines() {
         let slugs: BTreeSet<_> = SUBJECTS.iter().map(|subject| subject.slug).collect();
         assert_eq!(slugs.len(), SUBJECTS.len());
-        assert!(slugs.iter().all(|slug| slug.chars().all(|c| c.is_ascii_lowercase() || c == '-')), "{slugs:?}");
+        assert!(slugs.iter().all(|slug| slug.chars().all(|c| matches!(c, 'a'..='z' | '0'..='9' | '-'))), "{slugs:?}");
     }
 }

@@ -9,6 +9,7 @@ mod table;
 mod writer;
 
 pub mod append;
+pub mod crowd;
 pub mod guarantees;
 pub mod load;
 pub mod probe;
