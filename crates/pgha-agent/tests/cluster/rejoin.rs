@@ -1,16 +1,20 @@
-//! Rejoining after a failover: recycled WAL, and data that has not been started since its clone or rewind.
+//! Rejoining after a failover: recycled WAL, clones from the repository, and data that has not been started since its clone or rewind.
 
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 
-use pgha_core::types::lsn::{Segment, SegmentSize};
+use pgha_core::observation::ControlState;
+use pgha_core::types::lsn::{Lsn, Segment, SegmentSize};
+use pgha_postgres::datadir::control;
 
 use super::archive::CURRENT_SEGMENT;
 use super::{SOON, make_worms, two_members};
 use crate::hosts::Disk;
 use crate::place::{as_postgres, give_to_postgres, write_for_postgres};
+use crate::repository;
 use crate::server::postgres_bin;
-use crate::sites::await_rows;
+use crate::sites::{await_rows, logged};
 use crate::timelines::archive_all;
 use crate::topology::{ask, await_answer, three_members};
 use crate::world::{self, PASSWORD, World};
@@ -41,6 +45,83 @@ async fn recycled_segments_need_no_space_in_the_quarantine() {
     await_rows(&mut world, &[&first], 2).await;
     let log = world.member(&first).log();
     assert!(log.contains("rewound source=") && log.contains("segments=1 "), "{log}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rewind_copies_only_the_wal_that_its_recovery_needs() {
+    if !world::is_possible() {
+        return;
+    }
+    let (mut world, first, second) = two_members().await;
+    world.configure(&first, serde_json::json!({"synchronous_mode": false, "maximum_lag_on_failover": 1 << 30})).await;
+    world.await_async(&first, SOON).await;
+    make_worms(&mut world, &first, 1).await;
+    await_rows(&mut world, &[&second], 1).await;
+    world.member(&second).power_off();
+    make_worms(&mut world, &first, 7).await;
+    world.member(&first).power_off();
+    promote(&mut world, &second).await;
+    archive_all(&mut world, &second).await;
+    let current = ask(&mut world, &second, CURRENT_SEGMENT).await;
+    let segment = Segment::parse(&current).unwrap();
+    let recycled = Segment::of(segment.timeline, Lsn(1 << 32), SegmentSize::USUAL).to_string();
+    let wal = world.member(&second).dir.join("data/pg_wal");
+    fs::copy(wal.join(&current), wal.join(&recycled)).unwrap();
+    give_to_postgres(&wal.join(&recycled));
+    // The archive cannot make up for WAL that the rewind removes.
+    let archived = fs::read_dir(world.archive()).unwrap().map(|entry| entry.unwrap());
+    for entry in archived.filter(|entry| Segment::parse(&entry.file_name().to_string_lossy()).is_some()) {
+        fs::remove_file(entry.path()).unwrap();
+    }
+
+    world.member(&first).start();
+    await_rows(&mut world, &[&first], 2).await;
+    let (log, own) = (world.member(&first).log(), world.member(&first).dir.join("data/pg_wal"));
+    assert!(log.contains("rewound source=") && !log.contains("will copy all"), "{log}");
+    assert!(wal.join(&recycled).exists() && !own.join(&recycled).exists(), "{log}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn large_data_is_cloned_from_the_repository_or_else_from_the_primary() {
+    if !world::is_possible() {
+        return;
+    }
+    let (mut world, repository, primary, standbys) = repository::cluster(&["one", "two"]).await;
+    let standby = &standbys[0];
+    let backup = repository.backup(world.member(&primary));
+    make_worms(&mut world, &primary, 3).await;
+    // It counts as data, but no backup copies a file of this name.
+    let ballast = world.member(&primary).dir.join("data/global/pg_internal.init.1");
+    assert!(as_postgres(Path::new("fallocate")).arg("--length=6G").arg(ballast).status().unwrap().success());
+    let dir = world.member(standby).dir.clone();
+
+    // The copy has the commits that were not archived when the clone began. A second run follows an interrupted one.
+    let confirmed: Lsn = ask(&mut world, &primary, "SELECT pg_current_wal_flush_lsn()::text").await.parse().unwrap();
+    world.member(standby).stop();
+    let mut restore = as_postgres(&world.member(standby).program);
+    restore.args(["restore", "standby", "--bytes=9000000000", "--files=1", "--config"]).arg(dir.join("agent.toml"));
+    let mut interrupted = restore.spawn().unwrap();
+    wait_while!(!dir.join("data.restore/fetched").exists(), 2 * SOON, "the copy does not start");
+    interrupted.kill().and_then(|()| interrupted.wait()).unwrap();
+    fs::remove_dir_all(dir.join("data.new")).unwrap();
+    let output = restore.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let (control, _) = control::read(&postgres_bin(), &dir.join("data.new"), SOON).await.unwrap();
+    assert!(control.state == ControlState::ShutDownInRecovery && control.min_recovery_end >= confirmed, "{control:?}");
+
+    for (clones, is_damaged) in [(1, false), (2, true)] {
+        world.member(standby).stop();
+        fs::remove_dir_all(dir.join("data")).unwrap();
+        if is_damaged {
+            fs::remove_dir_all(backup.join("bundle")).unwrap();
+        }
+        world.member(standby).start();
+        wait_while!(logged(&world, "cloning from the repository") < clones, SOON, "{}", world.logs());
+        world.await_standbys(&[standby], 4 * SOON).await;
+        await_rows(&mut world, &[standby], 3).await;
+        assert_eq!(dir.join("data/backup_manifest").exists(), is_damaged, "{}", world.logs());
+        assert!(!dir.join("data.restore").exists());
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -140,7 +140,8 @@ impl Report {
         }
         for side in &self.sides {
             let [few, many] = CROWDS.map(|slug| Some(side.entry(slug)?.figures.as_ref()?.seconds));
-            let sentence = |ratio: f64| format!("\n{}: ten times the connections give {ratio:.1} times the outage.\n", side.name);
+            let sentence =
+                |ratio: f64| format!("\n{}: ten times the connections give {ratio:.1} times the outage.\n", side.name);
             text.extend(ratio(many, few).map(sentence));
         }
         for failure in failures {

@@ -130,7 +130,12 @@ pub const SUBJECTS: [Subject; 20] = [
     of_primary(REJOIN, "time from power-on until a former primary streams", Anywhere, power_on),
     Subject {
         switchovers: 20,
-        ..of_primary("power-on-after-20", "time from power-on until a former primary streams, after 20 switchovers", Anywhere, power_on)
+        ..of_primary(
+            "power-on-after-20",
+            "time from power-on until a former primary streams, after 20 switchovers",
+            Anywhere,
+            power_on,
+        )
     },
     Subject { connections: 200, ..of_primary(CROWDS[0], "switchover with 200 connections", Anywhere, switchover) },
     Subject { connections: 2000, ..of_primary(CROWDS[1], "switchover with 2,000 connections", Anywhere, switchover) },

@@ -24,7 +24,8 @@ const LOGINS: Duration = Duration::from_mins(10);
 
 /// Starts the clients on a healthy cluster.
 pub fn start(cluster: &Cluster<'_>, login: &Server, connections: u32) -> Result<Workload> {
-    let raised = getrlimit(Resource::RLIMIT_NOFILE).and_then(|(_, most)| setrlimit(Resource::RLIMIT_NOFILE, most, most));
+    let raised =
+        getrlimit(Resource::RLIMIT_NOFILE).and_then(|(_, most)| setrlimit(Resource::RLIMIT_NOFILE, most, most));
     raised.map_err(|error| Error::State(format!("cannot raise the limit of open files: {error}")))?;
     share_cpu(cluster)?;
     Workload::start(Settings {
