@@ -1,5 +1,7 @@
 //! The paths of relations' files in a data directory.
 
+use super::version::PgVersion;
+
 /// The OIDs of `pg_default` and `pg_global`.
 const DEFAULT_TABLESPACE: u32 = 1663;
 const GLOBAL_TABLESPACE: u32 = 1664;
@@ -25,6 +27,18 @@ impl RelationFile {
             _ => return None,
         };
         Some(Self { tablespace, database, filenode: name.split(['.', '_']).next()?.parse().ok()? })
+    }
+
+    /// The first segment of the main fork, relative to the data directory.
+    pub fn path(self, version: PgVersion) -> String {
+        let Self { tablespace, database, filenode } = self;
+        match database {
+            None => format!("global/{filenode}"),
+            Some(database) if tablespace == DEFAULT_TABLESPACE => format!("base/{database}/{filenode}"),
+            Some(database) => {
+                format!("pg_tblspc/{tablespace}/{}/{database}/{filenode}", version.tablespace_directory())
+            }
+        }
     }
 }
 

@@ -123,6 +123,7 @@ impl From<ClusterSettings> for ClusterConfig {
             ("early_failover", Some(settings.early_failover.into())),
             ("leader_patience", settings.leader_patience.map(|patience| patience.0.into())),
             ("separate_zookeeper_leader", Some(settings.separate_zookeeper_leader.into())),
+            ("prewarm", (!settings.prewarm).then(|| false.into())),
             ("member_slots_ttl", Some(seconds(settings.member_slots_ttl))),
             ("slots", (!slots.is_empty()).then(|| slots.into())),
             ("postgresql", (!postgresql.is_empty()).then(|| postgresql.into())),

@@ -114,6 +114,7 @@ impl<'a> Reader<'a> {
                 milliseconds,
             ),
             separate_zookeeper_leader: self.flag("separate_zookeeper_leader", default.separate_zookeeper_leader),
+            prewarm: self.flag("prewarm", default.prewarm),
             member_slots_ttl: self.get("member_slots_ttl", SECONDS, seconds).unwrap_or(default.member_slots_ttl),
             ..default
         };

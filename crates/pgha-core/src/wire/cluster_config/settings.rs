@@ -77,6 +77,8 @@ pub struct ClusterSettings {
     pub leader_patience: Option<Millis>,
     /// The primary moves `ZooKeeper`'s leader to another host.
     pub separate_zookeeper_leader: bool,
+    /// Standbys keep the primary's hot blocks in their page cache.
+    pub prewarm: bool,
     /// How long the slot of an absent member is kept.
     pub member_slots_ttl: Millis,
     /// What a copy of a member may take of its source at most (kB/s).
@@ -108,6 +110,7 @@ impl ClusterSettings {
         early_failover: true,
         leader_patience: None,
         separate_zookeeper_leader: true,
+        prewarm: true,
         member_slots_ttl: Millis::from_secs(1800),
         copy_rate: None,
         slots: BTreeMap::new(),

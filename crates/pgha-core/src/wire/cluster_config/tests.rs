@@ -40,6 +40,7 @@ fn settings_survive_a_round_trip() {
         early_failover: false,
         leader_patience: Some(Millis(1500)),
         separate_zookeeper_leader: false,
+        prewarm: false,
         member_slots_ttl: Millis::from_secs(9),
         copy_rate: Some(2048),
         slots: BTreeMap::from([
