@@ -3,13 +3,14 @@
 use std::ops::Deref;
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use anyhow::Context as _;
 use pgha_core::config::Config;
 use pgha_core::diagnostics::consumers::Consumers;
 use pgha_postgres::instance::Instance;
 
+use crate::dcs::RequestLog;
 use crate::fencing::failsafe_promise::Promises;
 use crate::fitness::local::LocalChecks;
 use crate::hooks::link::HookLink;
@@ -36,6 +37,8 @@ pub(crate) struct Context {
     pub(crate) fitness: Arc<LocalChecks>,
     pub(crate) hooks: Arc<HookLink>,
     pub(crate) measurements: Arc<Measurements>,
+    /// The HA loop sets it, because it opens the ZooKeeper session.
+    pub(crate) requests: OnceLock<RequestLog>,
     pub(crate) restore_test: NewestRestoreTest,
     pub(crate) staleness: Mutex<StalenessTracker>,
     consumers: Mutex<Consumers>,
@@ -59,6 +62,7 @@ impl Context {
             fitness: Arc::default(),
             hooks: Arc::default(),
             measurements: Arc::default(),
+            requests: OnceLock::new(),
             restore_test: NewestRestoreTest::default(),
             staleness: Mutex::default(),
             consumers: Mutex::default(),

@@ -90,6 +90,8 @@ enum Command {
         #[arg(long, default_value = "/etc/pgha/agent.toml")]
         config: PathBuf,
     },
+    /// Print the logs of this host's services. Operator accounts may run it with sudo.
+    Logs(pgha_tasks::host::logs::Arguments),
     /// Delete the cluster's state from ZooKeeper, for a manual recovery or after the loss of all database hosts.
     ///
     /// All agents must be stopped. The data directories of the members are not changed.
@@ -205,6 +207,7 @@ fn main() -> ExitCode {
             program::with_written_config(&path, |config| hooks::runner::run(config, &path))
         }
         Command::CheckConfig { config } => program::check_config(&config),
+        Command::Logs(arguments) => program::outcome(pgha_tasks::host::logs::run(&arguments)),
         Command::Forget { cluster, if_exists, config } => {
             program::with_config(&config, |config| forget(&config, &cluster, if_exists))
         }

@@ -30,6 +30,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::connection::{Connection, FILE_LIMIT, Label, Response};
 use crate::error::ClientError;
 use crate::fingerprint::fingerprint;
+use crate::operator::{self, OperatorRequest};
 use crate::tls::Encryption;
 use crate::transport::{Address, connect};
 
@@ -198,6 +199,24 @@ impl Client {
     /// `GET /history`: the timeline history.
     pub async fn history(&self) -> Result<History, ClientError> {
         self.read("/history", History::parse).await
+    }
+
+    /// `GET /pgha/requests`: who has requested which change, oldest first.
+    pub async fn requests(&self) -> Result<Vec<OperatorRequest>, ClientError> {
+        let wrong = |error: serde_json::Error| WireError {
+            document: "the list of requests",
+            expected: "a JSON array",
+            problem: error.to_string(),
+        };
+        let response = self.call(Method::GET, "/pgha/requests", Bytes::new(), self.deadlines.read).await?;
+        serde_json::from_slice(&response.body)
+            .map_err(|error| ClientError::Body { address: self.address.text.clone(), source: wrong(error) })
+    }
+
+    /// `POST /pgha/requests`: adds a command that needed no agent to that list.
+    pub async fn record_command(&self, command: &str) -> Result<(), ClientError> {
+        let body = serde_json::json!({"command": command}).to_string();
+        self.post("/pgha/requests", body.into_bytes(), self.deadlines.read).await.map(drop)
     }
 
     /// `GET /pgha`: the agent's last decision and its findings.
@@ -516,6 +535,7 @@ impl Client {
         }
         if changes {
             headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+            headers.insert(operator::HEADER, HeaderValue::from_static(operator::header()));
         }
         if let Some(authorization) = &self.authorization {
             headers.insert(AUTHORIZATION, authorization.clone());

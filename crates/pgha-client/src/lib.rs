@@ -8,6 +8,7 @@ mod connection;
 mod error;
 mod fingerprint;
 pub mod health;
+pub mod operator;
 pub mod read_only;
 pub mod scram;
 pub mod tls;

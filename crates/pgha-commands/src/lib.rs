@@ -5,6 +5,7 @@ pub mod behavior;
 pub mod bundle;
 pub mod drill;
 mod envelope;
+pub mod logs;
 pub mod measure;
 
 pub use envelope::{Failure, Request, SUBCOMMAND};

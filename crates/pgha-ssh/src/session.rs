@@ -33,6 +33,8 @@ pub struct Session {
     password: OnceLock<String>,
     /// Set once `sudo` has rejected that password. More attempts could lock the account.
     rejection: OnceLock<String>,
+    /// Shell code that sets the environment of each script.
+    exports: String,
 }
 
 /// A command that runs until this is dropped.
@@ -98,13 +100,21 @@ impl Session {
             connections: Mutex::new(vec![first]),
             password: OnceLock::new(),
             rejection: OnceLock::new(),
+            exports: String::new(),
         })
+    }
+
+    /// Gives all scripts this environment variable, whose value must not be secret.
+    #[must_use]
+    pub fn exporting(self, name: &str, value: &str) -> Self {
+        Self { exports: format!("{}export {name}={}; ", self.exports, quote(value)), ..self }
     }
 
     /// Opens an independent session to the same host.
     pub async fn duplicate(&self) -> Result<Self, SshError> {
         let session = Self::connect(self.target.clone(), &self.trust, &self.keyring).await?;
-        Ok(Self { password: self.password.clone(), rejection: self.rejection.clone(), ..session })
+        let exports = self.exports.clone();
+        Ok(Self { password: self.password.clone(), rejection: self.rejection.clone(), exports, ..session })
     }
 
     /// Reconnects, for example after a reboot.
@@ -256,7 +266,8 @@ impl Session {
             // A terminal has only one stream.
             begin = format!("{{ {BEGIN}}} 2>/dev/null; ");
         }
-        channel.exec(true, format!("{sudo}/bin/sh -c {}", quote(&format!("{begin}{LOCAL_PROGRAMS}{script}")))).await?;
+        let script = format!("{begin}{LOCAL_PROGRAMS}{}{script}", self.exports);
+        channel.exec(true, format!("{sudo}/bin/sh -c {}", quote(&script))).await?;
         let Some(password) = password else { return Ok((channel, received)) };
         let mut input = Box::pin(channel.make_writer());
         let send = async {

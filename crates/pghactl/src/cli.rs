@@ -138,7 +138,7 @@ pub(crate) enum Command {
     /// Manage PgBouncer on all balancers
     #[command(subcommand)]
     Pooler(Pooler),
-    /// Show the timeline history: position, reason, time and new primary of each promotion
+    /// Show the timeline history, and who requested each switchover, setting and restore
     History(History),
     /// Show the versions of pghactl, the agents and PostgreSQL
     Version,
@@ -152,6 +152,9 @@ pub(crate) struct History {
     /// Show the steps of each member's last promotion, in milliseconds since the previous primary last renewed its lease
     #[arg(long)]
     pub(crate) timing: bool,
+    /// Show only the requests, and all that are stored; formats other than `pretty` show them only with this flag
+    #[arg(long, conflicts_with = "timing")]
+    pub(crate) requests: bool,
     #[command(flatten)]
     pub(crate) output: Output,
 }

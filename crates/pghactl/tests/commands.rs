@@ -74,6 +74,9 @@ fn cluster(leader: &str) -> String {
 const STATUS: &str = r#"{"state":"running","role":"primary","server_version":150008,"dcs_last_seen":7,
     "database_system_identifier":"42","patroni":{"version":"4.1.4","scope":"main","name":"db1"}}"#;
 
+const REQUESTS: &str = r#"[{"at":"2026-01-01T09:59:59.1Z","member":"db2","action":"switchover candidate=db1",
+    "operator":"ada@db2","credential":"password","address":"10.0.0.2","status":200}]"#;
+
 /// A cluster at rest.
 fn calm(line: &str) -> (u16, String) {
     match line {
@@ -162,6 +165,7 @@ fn released_json_keys() {
                 "name": "db1", "reason": "", "code": "leading", "since": "2026-01-01T10:00:00+00:00", "watchdog": "armed",
                 "takeover": {"epoch": 2, "at": "2026-01-01T10:00:00+00:00", "steps": [["leading", 1]]},
             }),
+            "GET /pgha/requests" => serde_json::from_str(REQUESTS).unwrap(),
             "GET /history" => serde_json::json!([[1, 5, "promoted", "2026-01-01T10:00:00+00:00", "db1"]]),
             other => return calm(other),
         };
@@ -169,7 +173,7 @@ fn released_json_keys() {
     });
     let home = Home::new("released-json-keys", &[address]);
     let mut entries = Vec::new();
-    for command in [&["list"][..], &["history"], &["history", "--timing"], &["why"]] {
+    for command in [&["list"][..], &["history"], &["history", "--timing"], &["history", "--requests"], &["why"]] {
         let outcome = home.run(&[command, &["--format", "json"]].concat());
         assert!(outcome.out.starts_with('['), "{command:?}: {outcome:?}");
         let keys = pgha_interface::json_keys(&serde_json::from_str(&outcome.out).unwrap());
@@ -450,6 +454,27 @@ fn settings_are_changed_once() {
         .filter_map(|request| request.split("\r\n\r\n").nth(1))
         .collect();
     assert_eq!(bodies, [r#"{"check_timeline":2,"ttl":30}"#, r#"{"pause":true}"#]);
+}
+
+#[test]
+fn history_names_the_operator_whom_a_request_has_named() {
+    let (new, seen) = agent(|line| match line {
+        "GET /history" => (200, "[]".to_owned()),
+        "GET /pgha/requests" => (200, REQUESTS.to_owned()),
+        other => calm(other),
+    });
+    // An agent of 1.0.0 has no such list.
+    let history = Home::new("requests", &[agent(calm).0, new.clone()]).run(&["history"]);
+    let row =
+        "| 2026-01-01T09:59:59Z | ada@db2  | password from 10.0.0.2 | db2    | ok     | switchover candidate=db1 |";
+    assert!(history.code == 0 && history.out.contains(row), "{history:?}");
+
+    let home = Home::new("operator", &[new]);
+    let mut pause = Command::new(env!("CARGO_BIN_EXE_pghactl"));
+    pause.arg("--config").arg(home.0.join("pghactl.toml")).arg("pause");
+    run(pause.envs([("USER", "root"), ("SUDO_USER", "ops"), ("PGHA_OPERATOR", "ada@desk\r\n")]));
+    let seen = seen.lock().unwrap().concat();
+    assert!(seen.contains("\r\npgha-operator: ada@desk via ops@"), "{seen}");
 }
 
 #[test]

@@ -7,6 +7,7 @@ use std::time::Duration;
 use pgha_core::wire::{Paths, Znode};
 use pgha_zookeeper::{Answer, Error, Link, Links, Query};
 
+use super::request_log;
 use super::tree::ancestors;
 
 /// How often to look for znodes that other programs have created.
@@ -35,7 +36,7 @@ async fn restrict_tree(link: &Link, paths: &Paths) -> Result<(), Error> {
         [Answer::Children(names)] => names.iter().map(|name| format!("{members}/{name}")).collect(),
         _ => Vec::new(),
     };
-    let shared = Znode::SHARED.iter().map(|znode| paths.of(znode));
+    let shared = Znode::SHARED.iter().map(|znode| paths.of(znode)).chain([request_log::path(paths)]);
     for path in ancestors(&own).chain(["/".to_owned(), own.clone(), members]).chain(shared).chain(announced) {
         link.close(&path).await?;
     }

@@ -28,6 +28,7 @@ use tokio::time::timeout_at;
 use super::acl::restrict;
 use super::error::DcsError;
 use super::health::{Health, Latency};
+use super::request_log::{self, RequestLog};
 use super::tree::{make_base, read_tree};
 
 /// How long a read waits for a server if the previous read found none.
@@ -106,6 +107,10 @@ impl ZooKeeper {
             let ended = tokio::time::timeout(LEAVING, link.end_session()).await;
             tracing::debug!(?ended, "closed the ZooKeeper session");
         }
+    }
+
+    pub(crate) fn request_log(&self) -> RequestLog {
+        RequestLog { links: self.links.clone(), path: request_log::path(&self.paths), access: self.access }
     }
 
     /// Uses these certificates for future connections.

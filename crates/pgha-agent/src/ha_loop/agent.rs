@@ -133,12 +133,15 @@ impl Agent {
         let site = memory.known.as_ref().and_then(|known| state_writer::known_site(known, origin, has_site));
         decoder.remember_site(origin, site);
         let member = Member::new(settings, member_settings::first_settings(&context), memory, lease);
+        let zookeeper =
+            ZooKeeper::new(config, context.reloadable.current().certificates.ensemble.clone(), wake.clone());
+        context.requests.get_or_init(|| zookeeper.request_log());
         let agent = Self {
             boot: context.promises.boot().mark(),
             journal: Journal::open(config, &member),
             recorder: Recorder::default(),
             member,
-            zookeeper: ZooKeeper::new(config, context.reloadable.current().certificates.ensemble.clone(), wake.clone()),
+            zookeeper,
             dcs_seen: None,
             site_monitor: SiteMonitor::new(wake.clone()),
             site_lag: LagTracker::default(),

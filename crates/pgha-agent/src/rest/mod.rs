@@ -7,6 +7,7 @@
 mod access;
 mod adoption;
 mod api;
+mod audit;
 mod backup_offers;
 mod backup_request;
 mod backups;

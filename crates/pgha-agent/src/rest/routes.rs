@@ -6,9 +6,9 @@ use axum::{Router, middleware};
 
 use super::api::Api;
 use super::{
-    access, adoption, backup_offers, backup_request, backups, body_limit, configuration, continue_alone, documents,
-    failsafe, forward, health, lost_hosts, page, pooler, restart, restore, restore_point, site, source, switchover,
-    unlogged, upgrade, upgrade_files, wal, witness,
+    access, adoption, audit, backup_offers, backup_request, backups, body_limit, configuration, continue_alone,
+    documents, failsafe, forward, health, lost_hosts, page, pooler, restart, restore, restore_point, site, source,
+    switchover, unlogged, upgrade, upgrade_files, wal, witness,
 };
 
 /// All routes except the health checks.
@@ -21,6 +21,7 @@ pub(super) fn router(api: Api) -> Router {
         ("/pgha/discarded", get(documents::discarded)),
         ("/pgha/unanalyzed", get(documents::unanalyzed)),
         ("/pgha/unlogged", get(unlogged::unlogged)),
+        ("/pgha/requests", get(audit::list)),
         ("/pgha/restore", get(restore::status)),
         ("/pgha/site", get(site::report)),
         ("/pgha/upgrade", get(upgrade::status)),
@@ -50,6 +51,7 @@ pub(super) fn router(api: Api) -> Router {
         ("/pgha/backup", post(backup_request::request)),
         ("/pgha/continue-alone", post(continue_alone::continue_alone)),
         ("/pgha/pooler/reconnect", post(pooler::reconnect)),
+        ("/pgha/requests", post(audit::note)),
         ("/pgha/restore-point", post(restore_point::create)),
         ("/pgha/site", post(site::change)),
         ("/pgha/site/hold", post(adoption::hold).delete(adoption::release)),
@@ -61,6 +63,7 @@ pub(super) fn router(api: Api) -> Router {
     ];
     let forwarded = routes(forwarded).route_layer(middleware::from_fn_with_state(api.clone(), forward::to_member));
     let changes = routes(changes)
+        .route_layer(middleware::from_fn_with_state(api.clone(), audit::record))
         .route_layer(DefaultBodyLimit::max(body_limit::BYTES))
         .route_layer(middleware::from_fn(body_limit::check))
         .route_layer(middleware::from_fn_with_state(api.clone(), access::check));

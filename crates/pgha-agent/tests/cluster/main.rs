@@ -11,6 +11,7 @@ mod alone;
 mod answers;
 mod archive;
 mod archive_backlog;
+mod audit;
 mod backups;
 mod balancer;
 mod candidates;

@@ -1,4 +1,4 @@
-//! `history`: the timelines of the cluster, and where the time went between two of them, as rows.
+//! `history`: the timelines of the cluster, the requests of operators, and the steps of each promotion.
 
 use pgha_core::wire;
 use serde_json::{Value, json};
@@ -8,15 +8,61 @@ use crate::cli::{History, Output};
 use crate::failure::Failure;
 use crate::screen;
 use crate::settings::Settings;
-use crate::table::{Table, left, right};
+use crate::table::{Format, Table, left, right};
+
+/// How many requests follow the timelines.
+const RECENT_REQUESTS: usize = 20;
 
 /// `pghactl history`.
 pub(super) async fn history(settings: &Settings, arguments: &History) -> Result<(), Failure> {
+    let output = &arguments.output;
     if arguments.timing {
-        timing(settings, &arguments.output).await
-    } else {
-        timelines(settings, &arguments.output).await
+        return timing(settings, output).await;
     }
+    if arguments.requests {
+        return Ok(screen::say(&requests(settings, usize::MAX).await?.render(output.format))?);
+    }
+    timelines(settings, output).await?;
+    if output.format == Format::Pretty {
+        match requests(settings, RECENT_REQUESTS).await {
+            Ok(table) => screen::say(&table.render(output.format))?,
+            Err(_) => screen::warn("no agent can read the list of requests; `pghactl history --requests` shows why")?,
+        }
+    }
+    Ok(())
+}
+
+/// The latest `count` requests, oldest first.
+async fn requests(settings: &Settings, count: usize) -> Result<Table, Failure> {
+    let answers = ask_each(&settings.agents, |agent| async move { agent.requests().await }).await;
+    let mut unanswered = Vec::new();
+    let found = answers.into_iter().find_map(|(_, answer)| answer.map_err(|error| unanswered.push(error)).ok());
+    let all = found.ok_or(Failure::NoAnswer(unanswered))?;
+    let rows = all.iter().skip(all.len().saturating_sub(count)).map(|request| {
+        let result = match request.status {
+            None => "unknown".to_owned(),
+            Some(202) if request.action.contains(" schedule") => "scheduled".to_owned(),
+            Some(200..300) => "ok".to_owned(),
+            Some(status) => format!("failed ({status})"),
+        };
+        let (at, credential) =
+            (format!("{:.0}", request.at), format!("{} from {}", request.credential, request.address));
+        vec![
+            json!(at),
+            json!(request.operator),
+            json!(credential),
+            json!(request.member),
+            json!(result),
+            json!(request.action),
+        ]
+    });
+    Ok(Table {
+        title: Some(" Requests ".to_owned()),
+        columns: ["Timestamp", "Operator", "Credential", "Member", "Result", "Request"].map(left).into(),
+        rows: rows.collect(),
+        skip_empty: false,
+        hidden: 0,
+    })
 }
 
 /// How each member has last become the primary, the newest first.

@@ -29,6 +29,7 @@ pub(super) const AGENT_TESTS: &[&str] = &[
     "answers::without_a_read_lease_each_answer_needs_the_standby",
     "archive::an_archive_that_hangs_keeps_no_standby_from_taking_over",
     "archive_backlog::the_backlog_is_archived_after_a_switchover_and_a_failover",
+    "audit::requests_are_recorded_with_their_operator_and_outlive_their_agent",
     "backups::a_backup_gets_the_restartpoint_that_it_requested_too_early",
     "candidates::a_primary_without_its_shared_memory_is_replaced",
     "causes::a_fence_by_the_guard_is_not_reported_as_a_crash",

@@ -68,7 +68,7 @@ impl Context {
         Self {
             options,
             prompts,
-            operator: operator(),
+            operator: pgha_client::operator::login(),
             original: OnceCell::new(),
             interrupt,
             keyring: OnceCell::new(),
@@ -257,15 +257,4 @@ impl Context {
             .map_err(|error| CommandError::Usage(format!("cannot read {}: {error}", path.display())))?;
         Ok(Some(text.lines().next().unwrap_or_default().to_owned()))
     }
-}
-
-/// The local user and machine, reduced to characters that need no quoting.
-fn operator() -> String {
-    let plain = |text: String| -> String {
-        text.chars().filter(|char| char.is_ascii_alphanumeric() || "-._".contains(*char)).collect()
-    };
-    let user =
-        ["USER", "LOGNAME"].iter().find_map(|name| std::env::var(name).ok()).unwrap_or_else(|| "unknown".to_owned());
-    let machine = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    format!("{}@{}", plain(user), plain(machine))
 }

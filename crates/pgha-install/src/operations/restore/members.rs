@@ -1,11 +1,19 @@
 //! The start of every form of `restore`: checks the arguments, then connects, locks and inspects the members.
 
+use std::time::Duration;
+
+use pgha_client::Client;
+use pgha_ssh::quote;
+
 use super::member::{self, InspectedMember};
 use crate::engine::command::context::Context;
 use crate::engine::command::error::CommandError;
 use crate::engine::command::inputs::find_host;
 use crate::engine::outcome::Outcome;
 use crate::engine::stages::{self, Hosts};
+use crate::host::agents::Agents;
+
+const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// `named` is the member that the command line names.
 pub(super) async fn with_members(
@@ -27,7 +35,23 @@ pub(super) async fn with_members(
     let run = context.with_hosts(&blueprint, async |hosts| {
         let _locks = stages::lock(hosts).await?;
         let members = Box::pin(member::survey(hosts)).await?;
-        Box::pin(body(hosts, &members)).await
+        let outcome = Box::pin(body(hosts, &members)).await;
+        let (Ok(result) | Err(result)) = outcome;
+        if !hosts.options.read_only && matches!(result, Outcome::Done(1..) | Outcome::Partly | Outcome::SomeFailed) {
+            Box::pin(record(hosts)).await;
+        }
+        outcome
     });
     Box::pin(run).await
+}
+
+/// Adds the command line to `pghactl history`: the agents see neither the target of a restore, nor one of tables at all.
+async fn record(hosts: &Hosts<'_>) {
+    let words = std::env::args_os().skip(1).map(|word| quote(&word.to_string_lossy()));
+    let command = words.fold("pgha-install".to_owned(), |command, word| format!("{command} {word}"));
+    let mut agents = Agents::new(hosts.members(), RECORD_TIMEOUT);
+    let send = async |client: &Client| client.record_command(&command).await;
+    if let Err(refusal) = agents.send(&hosts.blueprint.secrets, send).await {
+        hosts.remark(format!("`pghactl history` will not list this restore: {}", refusal.cause));
+    }
 }

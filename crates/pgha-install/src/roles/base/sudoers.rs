@@ -3,7 +3,7 @@
 use pgha_inventory::model::Cluster;
 
 use crate::resource::File;
-use crate::roles::postgres::names::PGHACTL;
+use crate::roles::postgres::names::{AGENT_BINARY, PGHACTL};
 use crate::roles::registry;
 use crate::roles::steps::StepBuilder;
 
@@ -26,7 +26,8 @@ pub fn operator_commands() -> Vec<String> {
     // A pager could start a root shell.
     let journal = units.iter().map(|unit| format!("/usr/bin/journalctl --no-pager -u {unit}"));
     let backup = "/usr/bin/systemctl start pgha-backup".to_owned();
-    [PGHACTL.to_owned(), backup].into_iter().chain(systemctl).chain(journal).collect()
+    let logs = ["logs", "logs *"].map(|arguments| format!("{AGENT_BINARY} {arguments}"));
+    [PGHACTL.to_owned(), backup].into_iter().chain(logs).chain(systemctl).chain(journal).collect()
 }
 
 fn sudoers(operators: &[String]) -> String {
