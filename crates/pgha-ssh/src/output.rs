@@ -51,6 +51,11 @@ pub(crate) struct Stream {
 }
 
 impl Stream {
+    /// One whose marker has already passed.
+    pub(crate) fn begun() -> Self {
+        Self { begins: Some(0), ..Self::default() }
+    }
+
     pub(crate) fn push(&mut self, data: &[u8]) {
         let room = LIMIT.saturating_sub(self.bytes.len());
         let known = self.bytes.len();

@@ -58,6 +58,11 @@ struct Received {
 }
 
 impl Received {
+    /// For a command whose first output has been read.
+    fn begun() -> Self {
+        Self { stdout: Stream::begun(), ..Self::default() }
+    }
+
     fn take(&mut self, message: ChannelMsg) {
         match message {
             ChannelMsg::Data { data } => self.stdout.push(&data),
@@ -209,6 +214,51 @@ impl Session {
         terminal::print(std::io::stderr(), received.stderr.output());
         let status = terminal::relay(channel, terminal.is_some()).await?.or(received.status);
         status.ok_or_else(|| SshError::Broken("the command ended without an exit status".to_owned()))
+    }
+
+    /// Feeds the output of `script` to `sink_script` on another session, and passes the size of each part to `on_data`.
+    ///
+    /// It ends with `sink_script`. Returns the results of both; `script` has none if it is still running then.
+    pub async fn pipe(
+        &self,
+        script: &str,
+        sink: &Self,
+        sink_script: &str,
+        start_timeout: Duration,
+        on_data: impl Fn(usize),
+    ) -> Result<(Option<Output>, Output), SshError> {
+        let start = async |session: &Self, script: &str| {
+            let script = format!("echo ready; read -r _; {script}");
+            let started = Box::pin(session.start_until(&script, b"ready\n", start_timeout)).await?;
+            let channel = started.map_err(|output| SshError::Broken(output.error_summary()))?;
+            channel.data(&b"\n"[..]).await?;
+            Ok::<_, SshError>(channel.split())
+        };
+        let (mut from_source, to_source) = start(self, script).await?;
+        let (mut from_sink, to_sink) = start(sink, sink_script).await?;
+        let (mut source, mut received) = (Received::begun(), Received::begun());
+        let send = async {
+            while let Some(message) = from_source.wait().await {
+                match message {
+                    ChannelMsg::Data { data } => {
+                        let _closed_early = to_sink.data(&data[..]).await;
+                        on_data(data.len());
+                    }
+                    other => source.take(other),
+                }
+            }
+            let _closed_early = to_sink.eof().await;
+        };
+        let receive = async {
+            while let Some(message) = from_sink.wait().await {
+                received.take(message);
+            }
+        };
+        Box::pin(while_sending(send, receive)).await;
+        // Its connection is blocked while data waits to be read.
+        drop(from_source);
+        let _closed = to_source.close().await;
+        Ok((self.output(&source).ok(), sink.output(&received)?))
     }
 
     /// Starts a script, and waits for its first `line`.

@@ -156,15 +156,7 @@ async fn dispatch(context: &Context, cli: &Cli) -> Result<Outcome, CommandError>
         Some(Verb::Drill(arguments)) => {
             drill::command::run(context, arguments.request(), arguments.report.as_deref()).await
         }
-        Some(Verb::Restore(arguments)) => match (arguments.request(), &arguments.copy, arguments.host.as_deref()) {
-            (Some(request), Some(host), _) => restore::side_copy::run(context, &request, host).await,
-            (Some(request), None, host) => match arguments.tables() {
-                Some(tables) => Box::pin(restore::tables::run(context, &request, host, &tables)).await,
-                None => restore::cluster::run(context, &request, host).await,
-            },
-            (None, _, host) if arguments.test => restore::restore_test::run(context, host).await,
-            (None, _, host) => restore::removal::run(context, host).await,
-        },
+        Some(Verb::Restore(arguments)) => Box::pin(restore::command::run(context, arguments)).await,
     }
 }
 

@@ -49,6 +49,11 @@ pub(crate) async fn restore_pooler_lookup(remote: &Remote<'_>, blueprint: &Bluep
     replace(remote, blueprint, Scope::Everywhere).await
 }
 
+/// The statements for a database that is loaded from a dump, which omits the function.
+pub(crate) fn lookup_in_loaded_database(cluster: &Cluster) -> String {
+    if cluster.pooler.is_some() { lookup::create_function() } else { String::new() }
+}
+
 async fn replace(remote: &Remote<'_>, blueprint: &Blueprint, scope: Scope) -> Result<(), Failure> {
     create(remote, blueprint, scope).await?;
     run_in(remote, &blueprint.cluster, Scope::Postgres, &lookup::drop_previous_roles(&blueprint.secrets)).await

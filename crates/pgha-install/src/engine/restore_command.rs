@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use pgha_core::restore::{Answer, CopyState, Phase, Plan, Purpose, Refusal, Request, TestResult};
+use pgha_core::restore::{Answer, CopyState, DatabaseDrop, Phase, Plan, Purpose, Refusal, Request, TestResult};
 use pgha_ssh::{Output, quote};
 use serde::de::DeserializeOwned;
 
@@ -92,6 +92,13 @@ pub(crate) async fn plan_copy(
     request: &Request,
 ) -> Result<Result<Plan, Refusal>, Failure> {
     run_restore(remote, step, &command(&with_request("plan", request))).await
+}
+
+/// Searches the archive for the last drop of a database.
+pub(crate) async fn find_drop(remote: &Remote<'_>, step: &str, database: &str) -> Result<DatabaseDrop, Failure> {
+    run_restore(remote, step, &command(&["find-drop", &format!("--database={database}")]))
+        .await?
+        .map_err(|refusal| refusal_failure(remote, step, &refusal))
 }
 
 /// Starts or resumes the work on a copy. For one in place, it stops the member first.

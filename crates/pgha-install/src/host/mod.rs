@@ -8,6 +8,7 @@ pub(crate) mod apt;
 pub mod binaries;
 pub mod catalog;
 pub mod content;
+pub(crate) mod disk;
 pub mod ensemble;
 pub mod facts;
 pub(crate) mod files;

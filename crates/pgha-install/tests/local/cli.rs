@@ -115,6 +115,12 @@ fn a_malformed_restore_is_status_2_and_reaches_no_host() {
         (&["--latest", "--exclusive"], "cannot be used with"),
         (&["--latest", "--copy", "a", "--in-place"], "cannot be used with"),
         (&["--test", "--copy", "a"], "cannot be used with"),
+        (&["--before-drop"], "--database"),
+        (&["--before-drop", "--database", "a", "--table", "t"], "cannot be used with"),
+        (&["--latest", "--as", "b"], "--database"),
+        (&["--latest", "--replace"], "--table"),
+        (&["--latest", "--database", "a", "--as", "postgres"], "is a built-in database"),
+        (&["--latest", "--database", ""], "1 to 63 bytes"),
         (&["--latest", "--copy", "b"], "the inventory has no host b"),
         (&["--latest", "--host", "lb"], "lb is not a member"),
     ] {

@@ -68,10 +68,15 @@ impl SqlObject {
     /// Says that it was dropped, and how to get it back.
     pub(crate) fn loss(&self) -> Failure {
         let otherwise = if self.holds_tables() { "--recreate creates it empty" } else { "a run creates it again" };
+        let alone = if matches!(self, Self::Database(_)) {
+            "`pgha-install restore INVENTORY --database NAME --before-drop` restores it alone. "
+        } else {
+            ""
+        };
         refusal(
             format!("{self} existed, and has been dropped or renamed"),
             format!(
-                "`pgha-install restore INVENTORY --time TIME` restores the cluster to a time before that, and with `--copy \
+                "{alone}`pgha-install restore INVENTORY --time TIME` restores the cluster to a time before that, and with `--copy \
                  HOST` a side copy to dump it from. If it is no longer needed, remove it from the inventory; {otherwise}"
             ),
         )

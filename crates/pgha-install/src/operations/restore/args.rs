@@ -7,7 +7,7 @@ use pgha_core::restore::{Request, Target};
 use pgha_core::types::lsn::Timeline;
 
 use super::table::Mode;
-use super::tables::Selection;
+use super::{database, tables};
 
 const AFTER_HELP: &str = "\
 WHAT IT DOES
@@ -16,8 +16,8 @@ WHAT IT DOES
   discarded and asks. The copy becomes the primary, the other members follow,
   and a full backup starts. Run the same command again to resume it.
 
-  With --table, only those tables are taken from the copy, in one transaction,
-  and the cluster keeps all other commits.
+  With --database or --table, only that is taken from the copy, and the cluster
+  keeps all other commits.
 
   `pghactl backups` lists the times that can be restored.
 
@@ -25,17 +25,20 @@ EXAMPLES
   pgha-install restore inventory.toml --time '2027-01-31 12:34:56+00' --plan
   pgha-install restore inventory.toml --time '2027-01-31 12:34:56+00'
   pgha-install restore inventory.toml --time 2027-01-31T12:34:56Z --table orders
+  pgha-install restore inventory.toml --database shop --before-drop
+  pgha-install restore inventory.toml --database shop --latest --as shop_dev
   pgha-install restore inventory.toml --xid 7403 --exclusive --copy db3
   pgha-install restore inventory.toml --remove-copy
   pgha-install restore inventory.toml --test";
 
-/// Each table option lists these, because clap waives `requires` if the required option has a conflict.
+/// Each option for tables or a database lists these, because clap waives `requires` if the required option has a conflict.
 const WITHOUT_TABLES: [&str; 4] = ["copy", "in_place", "remove_copy", "test"];
 
 /// Exactly one target, `--remove-copy` or `--test`, and the options that apply to it.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 #[command(group(ArgGroup::new("task").required(true)))]
+#[command(group(ArgGroup::new("objects").multiple(true)))]
 pub(crate) struct RestoreArgs {
     /// The inventory: hosts, their roles and cluster options (TOML)
     #[arg(value_name = "INVENTORY")]
@@ -61,6 +64,11 @@ pub(crate) struct RestoreArgs {
     #[arg(long, group = "task")]
     latest: bool,
 
+    /// Restore --database to just before its last DROP DATABASE, which is searched for in the archive
+    #[arg(long, group = "task", requires = "database", conflicts_with_all = WITHOUT_TABLES)]
+    #[arg(conflicts_with_all = ["table", "exclusive", "timeline"])]
+    before_drop: bool,
+
     /// Stop just before the time, position or transaction instead of just after it
     #[arg(long, conflicts_with_all = ["name", "latest", "remove_copy", "test"])]
     exclusive: bool,
@@ -82,15 +90,20 @@ pub(crate) struct RestoreArgs {
     pub(crate) copy: Option<String>,
 
     /// Restore only these tables, each into a new table beside the live one; names are quoted as in SQL
-    #[arg(long, value_name = "NAME", num_args = 1.., conflicts_with_all = WITHOUT_TABLES)]
+    #[arg(long, value_name = "NAME", num_args = 1.., group = "objects", conflicts_with_all = WITHOUT_TABLES)]
     table: Vec<String>,
 
-    /// The database of the tables [default: the inventory's only database]
-    #[arg(long, value_name = "NAME", requires = "table", conflicts_with_all = WITHOUT_TABLES)]
+    /// Restore only this database; with --table, the database of the tables [default: the inventory's only database]
+    #[arg(long, value_name = "NAME", group = "objects", conflicts_with_all = WITHOUT_TABLES)]
     database: Option<String>,
 
-    /// Replace the rows of the live tables instead, and create dropped tables again
-    #[arg(long, requires = "table", conflicts_with_all = WITHOUT_TABLES)]
+    /// Give the restored database this name
+    #[arg(long = "as", value_name = "NEW", requires = "database", conflicts_with = "table")]
+    #[arg(conflicts_with_all = WITHOUT_TABLES)]
+    new_name: Option<String>,
+
+    /// Replace the rows of the live tables and create dropped ones again, or keep an existing database under another name
+    #[arg(long, requires = "objects", conflicts_with_all = WITHOUT_TABLES)]
     replace: bool,
 
     /// Remove the side copies, or only that of --host; this also cancels an unfinished restore
@@ -104,13 +117,19 @@ pub(crate) struct RestoreArgs {
 
 impl RestoreArgs {
     /// `None` without `--table`.
-    pub(crate) fn tables(&self) -> Option<Selection<'_>> {
+    pub(crate) fn tables(&self) -> Option<tables::Selection<'_>> {
         let mode = if self.replace { Mode::Replace } else { Mode::Beside };
-        let selection = Selection { names: &self.table, database: self.database.as_deref(), mode };
+        let selection = tables::Selection { names: &self.table, database: self.database.as_deref(), mode };
         (!self.table.is_empty()).then_some(selection)
     }
 
-    /// `None` for `--remove-copy` and `--test`.
+    /// `None` unless a whole database is restored.
+    pub(crate) fn database(&self) -> Option<database::Selection<'_>> {
+        let name = self.database.as_deref().filter(|_| self.table.is_empty())?;
+        Some(database::Selection { name, new_name: self.new_name.as_deref().unwrap_or(name), replaces: self.replace })
+    }
+
+    /// `None` for `--before-drop`, `--remove-copy` and `--test`.
     pub(crate) fn request(&self) -> Option<Request> {
         let named = [&self.time, &self.lsn, &self.xid, &self.name].into_iter().flatten().next().cloned();
         let target = named.or(self.latest.then_some(Target::Latest))?;

@@ -1,4 +1,4 @@
-//! `pgha-install restore`: restores the cluster, tables or a side copy, removes copies, or runs a restore test.
+//! `pgha-install restore`: restores the cluster, a database, tables or a side copy, removes copies, or runs a restore test.
 //!
 //! The agent on a member restores the copy, and the cluster makes it the primary. The installer chooses the member, starts
 //! each part and waits for it.
@@ -6,19 +6,22 @@
 mod archiver;
 pub(crate) mod args;
 mod choice;
-pub(crate) mod cluster;
+mod cluster;
+pub(crate) mod command;
 pub(crate) mod copy;
+mod database;
 mod databases;
+mod extraction;
 mod follow_up;
 mod gates;
 mod loss;
 mod member;
 mod members;
 mod prepared;
-pub(crate) mod removal;
-pub(crate) mod restore_test;
-pub(crate) mod side_copy;
+mod removal;
+mod restore_test;
+mod side_copy;
 mod table;
-pub(crate) mod tables;
+mod tables;
 mod takeover;
 mod test_run;

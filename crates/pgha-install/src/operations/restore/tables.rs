@@ -1,19 +1,17 @@
 //! `pgha-install restore --table`: restores a side copy, and moves the rows of some tables from it to the primary.
 
 use std::cell::Cell;
-use std::time::{Duration, Instant};
 
-use pgha_core::restore::{CopyState, Phase, Request};
+use pgha_core::restore::{CopyState, Request};
 
 use super::choice::{self, Intent};
-use super::member::{self, InspectedMember};
+use super::extraction::{Extraction, find_primary, unless_interrupted};
+use super::member::InspectedMember;
 use super::members::with_members;
 use super::table::{Mode, Plan, Progress, Server, TableRestore, check_names};
-use super::{copy, side_copy};
 use crate::engine::command::context::Context;
 use crate::engine::command::error::CommandError;
 use crate::engine::outcome::Outcome;
-use crate::engine::restore_command::remove_copy;
 use crate::engine::site::primary_only::require_primary_site;
 use crate::engine::stages::Hosts;
 use crate::host::remote::Remote;
@@ -22,9 +20,6 @@ use crate::output::event::Failure;
 
 const CHECK: &str = "check the tables";
 const RESTORE: &str = "restore the tables";
-const REMOVE: &str = "remove the copy";
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
-const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The tables that the command line names.
 pub(crate) struct Selection<'a> {
@@ -49,38 +44,15 @@ pub(crate) async fn run(
         let candidates = choice::candidates(members, Intent::SideCopy(request), host).map_err(fail)?;
         // Before the copy is restored, which can take hours.
         Box::pin(check_primary(hosts, members, selection.names, &database)).await.map_err(fail)?;
-        let (member, copy) = if hosts.options.read_only {
-            let (member, plan) = copy::plan(&candidates, request).await.map_err(fail)?;
-            hosts.reporter.report(&copy::describe_plan(member.remote, &plan));
-            let ready = member.state.copies.requested().filter(|copy| copy.phase == Phase::Ready && copy.is_running);
-            let Some(copy) = ready else {
-                hosts.remark(
-                    "the tables are fully checked once the side copy exists; --copy HOST restores only the copy",
-                );
-                return Ok(Outcome::Planned(selection.names.len()));
-            };
-            (member, copy.clone())
-        } else {
-            Box::pin(side_copy::open(hosts, &candidates, request)).await?
-        };
-        let remote = member.remote;
-        let kept = format!(
-            "the copy is kept on {} for another run; `restore INVENTORY --remove-copy` removes it",
-            remote.name()
-        );
-        let result = Box::pin(restore_from(context, hosts, members, remote, &copy, selection, &database)).await;
-        let Some(report) = result.inspect_err(|_| hosts.remark(&kept))? else {
-            return Ok(Outcome::Planned(selection.names.len()));
-        };
-        let mut is_complete = hosts.all_reachable();
-        if member.state.copies.requested().is_some_and(|earlier| earlier.id == copy.id) {
-            hosts.remark(kept);
-        } else if let Err(failure) = hosts.timed_step(remote, REMOVE, remove_copy(remote, REMOVE, &copy)).await {
-            hosts.report([failure]);
-            is_complete = false;
-        }
-        hosts.report_finished(selection.names.len(), report.lines().map(str::to_owned).collect());
-        Ok(if is_complete { Outcome::Done(selection.names.len()) } else { Outcome::Partly })
+        let unchecked = "the tables are fully checked once the side copy exists; --copy HOST restores only the copy";
+        let changes = selection.names.len();
+        let extraction = Extraction { hosts, candidates: &candidates, request, changes, unchecked };
+        Box::pin(
+            extraction.run(async |source, copy| {
+                restore_from(context, hosts, members, source, copy, selection, &database).await
+            }),
+        )
+        .await
     })
     .await
 }
@@ -93,15 +65,6 @@ fn only_database(context: &Context) -> Result<String, CommandError> {
     }
 }
 
-async fn find_primary<'a>(members: &[InspectedMember<'a>]) -> Result<&'a Remote<'a>, Failure> {
-    member::current_primary(members).await.ok_or_else(|| Failure {
-        host: None,
-        step: CHECK.to_owned(),
-        cause: "no reachable member is the primary".to_owned(),
-        hint: Some("see `pghactl why`, and run again when the cluster accepts writes".to_owned()),
-    })
-}
-
 fn live_server<'a>(hosts: &Hosts<'_>, primary: &'a Remote<'_>, database: &str) -> Server<'a> {
     Server::new(&primary.session, Psql::member(&hosts.blueprint.cluster).on(primary.host), database)
 }
@@ -112,7 +75,7 @@ async fn check_primary(
     names: &[String],
     database: &str,
 ) -> Result<(), Failure> {
-    let primary = find_primary(members).await?;
+    let primary = find_primary(members, CHECK).await?;
     let server = live_server(hosts, primary, database);
     let unknown = check_names(&server, names).await.map_err(|cause| unchanged(primary, CHECK, cause))?;
     for line in unknown.lines() {
@@ -132,7 +95,7 @@ async fn restore_from(
     database: &str,
 ) -> Result<Option<String>, Outcome> {
     let (cluster, fail) = (&hosts.blueprint.cluster, |failure| hosts.fail(failure));
-    let primary = find_primary(members).await.map_err(fail)?;
+    let primary = find_primary(members, CHECK).await.map_err(fail)?;
     let session = Box::pin(source.session.duplicate()).await.map_err(|error| fail(source.broken(CHECK, &error)))?;
     let side_copy =
         Psql::at(&copy.connection.socket_dir, copy.connection.port).version(cluster.version).on(source.host);
@@ -165,11 +128,13 @@ async fn apply(
     plan: &Plan,
 ) -> Result<String, Failure> {
     let progress = Cell::new(Progress::Transferring(0));
-    let result = tokio::select! {
-        result = Box::pin(tables.apply(plan, &progress)) => Some(result),
-        () = report_until_interrupted(hosts, primary, &progress) => None,
+    let state = || match progress.get() {
+        Progress::Transferring(rows) => format!("{rows} rows transferred"),
+        Progress::Loading => "loading and checking the rows".to_owned(),
+        Progress::Committing => "committing".to_owned(),
     };
-    let cause = match result {
+    let cause = match unless_interrupted(hosts, primary, RESTORE, state, Box::pin(tables.apply(plan, &progress))).await
+    {
         Some(Ok(report)) => return Ok(report),
         Some(Err(cause)) => cause,
         None => match Box::pin(tables.cancel()).await {
@@ -183,22 +148,6 @@ async fn apply(
             Some("the commit was not confirmed: all tables are restored or none; check one of them".to_owned());
     }
     Err(failure)
-}
-
-async fn report_until_interrupted(hosts: &Hosts<'_>, primary: &Remote<'_>, progress: &Cell<Progress>) {
-    let mut last_report = Instant::now();
-    while !hosts.options.interrupt.is_requested() {
-        if last_report.elapsed() >= REPORT_INTERVAL {
-            last_report = Instant::now();
-            let state = match progress.get() {
-                Progress::Transferring(rows) => format!("{rows} rows transferred"),
-                Progress::Loading => "loading and checking the rows".to_owned(),
-                Progress::Committing => "committing".to_owned(),
-            };
-            hosts.report_wait(primary, RESTORE, &state);
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
 }
 
 fn unchanged(primary: &Remote<'_>, step: &str, cause: String) -> Failure {

@@ -35,12 +35,6 @@ impl<'a> Server<'a> {
         Ok(dump.replacen("SET lock_timeout = 0;", "", 1))
     }
 
-    pub(super) async fn available_bytes(&self, directory: &str) -> Result<u64, String> {
-        let output = self.run(&format!("df --output=avail -B1 {}", quote(directory))).await?;
-        let bytes = output.split_whitespace().next_back().and_then(|bytes| bytes.parse().ok());
-        bytes.ok_or_else(|| format!("unexpected output of df: {output}"))
-    }
-
     async fn run(&self, script: &str) -> Result<String, String> {
         let output = Box::pin(self.session.run(script, &[], TIMEOUT)).await.map_err(|error| error.to_string())?;
         if output.ok() { Ok(output.stdout) } else { Err(output.error_summary()) }

@@ -6,6 +6,7 @@ use serde::Deserialize;
 
 use super::connection::{Connection, SETTINGS};
 use super::server::{APPLICATION, Server};
+use crate::host::disk::available_bytes;
 
 const DESCRIBE: &str = include_str!("sql/describe.sql");
 const BEGIN: &str = concat!(
@@ -78,7 +79,7 @@ impl TableRestore<'_> {
         let (_, mut primary, plan) = Box::pin(self.begin()).await?;
         primary.run("ROLLBACK;").await?;
         let needed = plan.bytes.saturating_mul(SPACE_FACTOR);
-        let available = self.primary.available_bytes(&plan.directory).await?;
+        let available = available_bytes(self.primary.session, &plan.directory).await?;
         if needed > available {
             let (needed, available, directory) = (needed >> 20, available >> 20, &plan.directory);
             return Err(format!("the tables need about {needed} MB in {directory}, but {available} MB are available"));

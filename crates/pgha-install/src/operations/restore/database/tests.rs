@@ -1,0 +1,118 @@
+//! Transfers databases between two real servers, through SSH servers on the loopback interface.
+
+use std::cell::Cell;
+use std::io::Read as _;
+use std::process::Stdio;
+
+use jiff::Timestamp;
+use pgha_ssh::quote;
+
+use super::catalog::Server;
+use super::transfer::{Replaced, Transfer};
+use crate::host::remote::Remote;
+use crate::host::sql::{identifier, literal};
+use crate::host::test_server::{self, Postgres};
+use crate::output::event::Failure;
+
+const ODD: &str = "-h x=\"y\" 'é' $(z) \\c";
+const DATABASES: &str = "SELECT datname FROM pg_database WHERE oid >= 16384 ORDER BY 1";
+
+async fn with_servers(test: impl AsyncFnOnce(&Postgres, &Postgres, &Transfer<'_>)) {
+    let inventory = "hosts = [{ name = 'a', roles = ['postgres', 'zookeeper', 'archive'] }]";
+    let hosts = pgha_inventory::parse("t", inventory).unwrap().hosts;
+    let first = Remote { host: &hosts[0], session: Box::pin(test_server::connect()).await };
+    let second = Remote { host: &hosts[0], session: Box::pin(test_server::connect()).await };
+    let (side, live) = (Postgres::start(), Postgres::start());
+    let (copy, primary) = (Server { remote: &first, psql: side.psql() }, Server { remote: &second, psql: live.psql() });
+    Box::pin(test(&side, &live, &Transfer { copy, primary, requested: Timestamp::now() })).await;
+}
+
+/// Returns what is left out.
+async fn restore(transfer: &Transfer<'_>, name: &str, replaced: Option<&Replaced>) -> Result<Vec<String>, Failure> {
+    let (contents, left_out) = Box::pin(transfer.prepare(name)).await?;
+    transfer.discard().await?;
+    transfer.primary.check_objects(&contents).await?;
+    transfer.primary.check_room(&contents).await?;
+    Box::pin(transfer.load("", &Cell::new(0))).await?;
+    Box::pin(transfer.publish(name, contents.connection_limit, replaced)).await?;
+    Ok(left_out)
+}
+
+/// With the database's own properties, and without the lines that hold a random key.
+fn dump(server: &Postgres, database: &str) -> String {
+    let dump = server.sh(&format!("PGDATABASE={} pg_dump --create --no-subscriptions", quote(database)));
+    dump.split_inclusive('\n').filter(|line| !line.contains("restrict ")).collect()
+}
+
+#[tokio::test]
+async fn a_database_returns_with_its_properties_and_without_its_subscriptions() {
+    Box::pin(with_servers(async |side, live, transfer| {
+        for server in [side, live] {
+            let directory = server.sh("mkdir space; printf %s \"$PWD/space\"");
+            server.sql("postgres", &format!("CREATE TABLESPACE space LOCATION {}", literal(&directory)));
+        }
+        side.sql("postgres", "CREATE DATABASE shop OWNER app TEMPLATE template0 ENCODING LATIN1 LOCALE 'C' TABLESPACE space");
+        side.sql(
+            "shop",
+            &format!(
+                "CREATE EXTENSION citext; CREATE SUBSCRIPTION feed CONNECTION 'host=/none' PUBLICATION p WITH (connect = false);
+                 SET ROLE app; CREATE TABLE t (id serial PRIMARY KEY, word citext); GRANT SELECT ON t TO other;
+                 INSERT INTO t (word) SELECT 'é' || n FROM generate_series(1, 200000) n; SELECT lo_from_bytea(0, 'large');
+                 REVOKE CONNECT ON DATABASE shop FROM PUBLIC; GRANT CONNECT, CREATE ON DATABASE shop TO other;
+                 COMMENT ON DATABASE shop IS 'it''s'; ALTER DATABASE shop CONNECTION LIMIT 7; RESET ROLE;
+                 ALTER DATABASE shop SET search_path = 'a b', public; ALTER DATABASE shop SET statement_timeout = 1;
+                 ALTER DATABASE shop SET default_transaction_read_only = on; ALTER DATABASE shop SET role = other;
+                 ALTER ROLE app IN DATABASE shop SET work_mem = '7MB';
+                 \\c postgres
+                 ALTER DATABASE shop RENAME TO {};",
+                identifier(ODD)
+            ),
+        );
+        let before = dump(side, ODD);
+        side.sql("postgres", &format!("ALTER DATABASE {} ALLOW_CONNECTIONS false", identifier(ODD)));
+
+        assert_eq!(Box::pin(restore(transfer, ODD, None)).await.unwrap(), ["the subscription feed"]);
+        assert!(dump(live, ODD) == before, "the dumps differ");
+        assert_eq!(live.sql("postgres", &format!("{DATABASES}; TABLE pg_subscription")), format!("{ODD}\n"));
+    }))
+    .await;
+}
+
+#[tokio::test]
+async fn a_failed_restore_leaves_the_existing_database_and_can_be_repeated() {
+    Box::pin(with_servers(async |side, live, transfer| {
+        side.sql("postgres", "CREATE ROLE gone; CREATE DATABASE shop IS_TEMPLATE true");
+        side.sql("shop", "CREATE TABLE t AS SELECT generate_series(1, 5000) AS n; GRANT SELECT ON t TO gone");
+        let file = side.sql("shop", "CHECKPOINT; SELECT pg_relation_filepath('t')");
+        live.sql("postgres", "CREATE DATABASE shop");
+        live.sql("shop", "CREATE TABLE t AS SELECT 1 AS n");
+        let existing = transfer.primary.existing("shop").await.unwrap().unwrap();
+        let replaced = Replaced { oid: existing.oid, kept_as: "kept".to_owned() };
+        let cause = async |name: &str, replaced: Option<&Replaced>| {
+            let failure = Box::pin(restore(transfer, name, replaced)).await.unwrap_err();
+            assert_eq!(live.sql("shop", "SELECT count(*) FROM t"), "1\n", "{failure}");
+            failure.cause
+        };
+
+        assert!(cause("typo", None).await.contains("typo does not exist at the target, which has postgres, shop"));
+        assert!(cause("shop", Some(&replaced)).await.contains("needs the role gone"));
+        assert_eq!(live.sql("postgres", DATABASES), "shop\n");
+        live.sql("postgres", "CREATE ROLE gone");
+        // The dump fails after its last good row.
+        side.sh(&format!("yes | head -c 8192 >>data/{}", file.trim()));
+        assert!(cause("shop", Some(&replaced)).await.contains("invalid page"));
+        let limits = "SELECT datconnlimit FROM pg_database WHERE datname ~ '^pgha_restoring'";
+        assert_eq!(live.sql("postgres", limits), "0\n", "clients can connect to a part of the database");
+        side.sh(&format!("truncate -s -8192 data/{}", file.trim()));
+        assert!(cause("shop", None).await.contains("already exists"));
+
+        let mut client = live.shell("psql -XqAt -c 'SELECT 1' -c 'SELECT pg_sleep(300)' shop");
+        let mut client = client.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+        client.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        Box::pin(restore(transfer, "shop", Some(&replaced))).await.unwrap();
+        assert!(!client.wait().unwrap().success());
+        assert_eq!(live.sql("postgres", DATABASES), "kept\nshop\n");
+        assert_eq!(["shop", "kept"].map(|it| live.sql(it, "SELECT count(*) FROM t")), ["5000\n", "1\n"]);
+    }))
+    .await;
+}

@@ -1,0 +1,164 @@
+//! Loads a database under its staging name with `pg_dump` and `pg_restore`, and gives it its own name.
+//!
+//! Those programs cannot change a name, so the database is renamed in the side copy, which has left recovery.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::catalog::{CHECK, Contents, Server};
+use crate::host::sql::{identifier, literal};
+use crate::output::event::Failure;
+use crate::resource::sql::Name;
+
+pub(super) const LOAD: &str = "load the database";
+pub(super) const RENAME: &str = "rename the database";
+/// Digits follow it.
+const STAGING: &str = "pgha_restoring_";
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// For statements whose time grows with the database.
+const LONG_TIMEOUT: Duration = Duration::from_hours(24);
+const EVICTION_INTERVAL: Duration = Duration::from_millis(200);
+
+/// A database that gives up its name.
+pub(super) struct Replaced {
+    pub(super) oid: u32,
+    /// The name that it gets instead.
+    pub(super) kept_as: String,
+}
+
+/// The two servers must not share an SSH connection: data that waits to be read blocks all of its channels.
+pub(super) struct Transfer<'a> {
+    pub(super) copy: Server<'a>,
+    pub(super) primary: Server<'a>,
+    /// When the copy was requested. No database from before its target has the staging name that this gives.
+    pub(super) requested: Timestamp,
+}
+
+impl Transfer<'_> {
+    fn staging(&self) -> String {
+        format!("{STAGING}{}", self.requested.as_second())
+    }
+
+    /// Readies the database in the copy, unless an earlier run has. Also returns a line for each thing that is left out.
+    pub(super) async fn prepare(&self, name: &str) -> Result<(Contents, Vec<String>), Failure> {
+        let (Server { remote, psql }, staging) = (&self.copy, self.staging());
+        let valid = "SELECT to_json(datname) FROM pg_database WHERE datconnlimit <> -2 ORDER BY datname";
+        let names: Vec<String> = psql.rows(remote, CHECK, valid).await?;
+        if names.iter().any(|it| it == name) {
+            // Logins are often forbidden just before a drop.
+            let sql = format!(
+                "{} BEGIN; ALTER DATABASE {} RENAME TO {staging}; ALTER DATABASE {staging} ALLOW_CONNECTIONS true; COMMIT;",
+                terminate(&format!("datname = {}", literal(name))),
+                identifier(name)
+            );
+            psql.run(remote, CHECK, &sql).await?;
+        } else if !names.contains(&staging) {
+            let names = names.iter().map(|it| Name(it).to_string()).collect::<Vec<_>>().join(", ");
+            let cause = format!("the database {} does not exist at the target, which has {names}", Name(name));
+            let hint =
+                "run `restore INVENTORY --remove-copy`, and choose another name or target, such as --before-drop";
+            return Err(Failure { hint: Some(hint.to_owned()), ..remote.failure(CHECK, cause) });
+        }
+        let mut contents = self.copy.contents(&staging).await?;
+        if contents.extensions.contains("timescaledb") {
+            let cause = "TimescaleDB needs its own procedure to load a dump: take one from a side copy (--copy HOST)";
+            return Err(remote.failure(CHECK, cause));
+        }
+        let subscriptions = contents.subscriptions.iter();
+        let mut left_out: Vec<String> = subscriptions.map(|it| format!("the subscription {}", Name(it))).collect();
+        // It can be created only in the database that `cron.database_name` names.
+        if contents.extensions.remove("pg_cron") {
+            psql.clone().database(&staging).run(remote, CHECK, "DROP EXTENSION pg_cron CASCADE").await?;
+            left_out.push("the extension pg_cron, with its jobs".to_owned());
+        }
+        Ok((contents, left_out))
+    }
+
+    /// Drops what this or an earlier run has loaded and not renamed.
+    pub(super) async fn discard(&self) -> Result<(), Failure> {
+        let sql = format!(
+            "SELECT CASE WHEN datistemplate THEN format('ALTER DATABASE %I IS_TEMPLATE false', datname) END, \
+             format('DROP DATABASE %I WITH (FORCE)', datname) FROM pg_database WHERE datname ~ '^{STAGING}[0-9]+$' \\gexec"
+        );
+        self.primary.psql.clone().timeout(LONG_TIMEOUT).run(self.primary.remote, LOAD, &sql).await.map(drop)
+    }
+
+    /// Only superusers can connect to the result. `finish` runs in it, and `sent` counts the bytes.
+    pub(super) async fn load(&self, finish: &str, sent: &Cell<u64>) -> Result<(), Failure> {
+        let (Server { remote, psql }, staging) = (&self.primary, self.staging());
+        // No schema has this name, which leaves the database's own properties and privileges.
+        self.pipe("--schema-only -B --exclude-schema='*'", "--create --schema=pg_none --dbname=postgres", sent).await?;
+        // The privileges of objects are restored last, and until then `PUBLIC` can call every function.
+        let close = format!("ALTER DATABASE {staging} CONNECTION LIMIT 0; {}", terminate(&self.is_staged()));
+        psql.run(remote, LOAD, &close).await?;
+        self.pipe("--no-subscriptions", &format!("--dbname={staging}"), sent).await?;
+        let sql = format!(
+            "SELECT set_config(name, '0', false) FROM pg_settings WHERE name = 'transaction_timeout';\nANALYZE;\n{finish}"
+        );
+        psql.clone().database(&staging).timeout(LONG_TIMEOUT).run(remote, LOAD, &sql).await.map(drop)
+    }
+
+    async fn pipe(&self, dump_options: &str, restore_options: &str, sent: &Cell<u64>) -> Result<(), Failure> {
+        let [source, sink] = [&self.copy, &self.primary]
+            .map(|it| it.psql.clone().on(it.remote.host).set("lc_monetary", "C").set("array_nulls", "on"));
+        // This encoding converts nothing, and both databases have the same.
+        let dump_options = format!("-w -Fc -Z0 --encoding=SQL_ASCII {dump_options}");
+        let dump = source.database(&self.staging()).client("pg_dump", &dump_options);
+        // Only the rename waits for a standby. A user mapping has a password.
+        let sink = sink.set("synchronous_commit", "local").set("temp_file_limit", "-1").confidential();
+        let restore = sink.client("pg_restore", &format!("-w --exit-on-error {restore_options}"));
+        let (copy, primary) = (self.copy.remote, self.primary.remote);
+        let count = |bytes: usize| sent.set(sent.get() + bytes as u64);
+        let ended = Box::pin(copy.session.pipe(&dump, &primary.session, &restore, START_TIMEOUT, count)).await;
+        // `pg_restore` fails on a dump that is cut short.
+        match ended.map_err(|error| primary.broken(LOAD, &error))? {
+            (Some(dumped), _) if !dumped.ok() => Err(copy.failure(LOAD, dumped.error_summary())),
+            (_, restored) if !restored.ok() => Err(primary.failure(LOAD, restored.error_summary())),
+            _ => Ok(()),
+        }
+    }
+
+    /// Gives the loaded database its name, in one transaction with the rename of the one that has had it.
+    pub(super) async fn publish(&self, name: &str, limit: i32, replaced: Option<&Replaced>) -> Result<(), Failure> {
+        let (Server { remote, psql }, staging, name) = (&self.primary, self.staging(), identifier(name));
+        let keep = replaced.map(|it| format!("ALTER DATABASE {name} RENAME TO {};", identifier(&it.kept_as)));
+        let sql = format!(
+            "BEGIN; {} ALTER DATABASE {staging} RENAME TO {name}; ALTER DATABASE {name} CONNECTION LIMIT {limit}; COMMIT;",
+            keep.unwrap_or_default()
+        );
+        // A rename holds new logins back, and waits five seconds for the sessions to end.
+        let previous = replaced.map(|it| format!(" OR datid = {}", it.oid));
+        let evict = terminate(&format!("{}{}", self.is_staged(), previous.unwrap_or_default()));
+        let eviction = async {
+            loop {
+                tokio::time::sleep(EVICTION_INTERVAL).await;
+                // The rename reports sessions that remain.
+                let _failed = psql.run(remote, RENAME, &evict).await;
+            }
+        };
+        tokio::select! {
+            renamed = Box::pin(psql.run(remote, RENAME, &sql)) => renamed.map(drop),
+            never = Box::pin(eviction) => never,
+        }
+    }
+
+    fn is_staged(&self) -> String {
+        format!("datname = '{}'", self.staging())
+    }
+}
+
+fn terminate(condition: &str) -> String {
+    format!("SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE {condition};")
+}
+
+/// Ends a standby's sessions in a replaced database, which would keep reading it. Returns `false` until it has replayed the rename.
+pub(super) async fn evict_readers(standby: &Server<'_>, replaced: &Replaced) -> bool {
+    let query = format!(
+        "SELECT (SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE datid = d.oid) \
+         FROM pg_database d WHERE datname = {}",
+        literal(&replaced.kept_as)
+    );
+    standby.psql.clone().probe::<u64>(standby.remote, &query).await.is_some()
+}
