@@ -14,7 +14,8 @@ use pgha_core::types::time::{Instant, Millis};
 use pgha_host::clock;
 use pgha_host::threads;
 
-use crate::state::measurements::{DiskSpace, Measurements, Space};
+use crate::state::disk_trend::Space;
+use crate::state::measurements::Measurements;
 
 /// Between two tries while all is well: each is a write that the disk has to take.
 const NORMAL_INTERVAL: Duration = Duration::from_secs(5);
@@ -54,7 +55,9 @@ impl DiskProbe {
                 set(Some(clock::now()), None);
                 let found = look(&data_dir);
                 let watched: Vec<PathBuf> = places(&data_dir).collect();
-                measurements.set_disk_space(disk_space(&data_dir));
+                for (volume, space) in disk_space(&data_dir) {
+                    measurements.record_space(volume, space);
+                }
                 // One failure is none: a query that fills the disk with temporary files fails, and they are gone.
                 set(None, Some(if found == last { found } else { Disk::Sound }));
                 last = found;
@@ -102,9 +105,8 @@ fn has_room(places: &[PathBuf]) -> bool {
     places.iter().all(|dir| space(dir).is_none_or(|space| space.available >= CONTENT.len() as u64))
 }
 
-fn disk_space(data_dir: &Path) -> DiskSpace {
-    let mut spaces = places(data_dir).map(|dir| space(&dir));
-    DiskSpace { data: spaces.next().flatten(), wal: spaces.next().flatten() }
+fn disk_space(data_dir: &Path) -> Vec<(&'static str, Space)> {
+    ["data", "wal"].into_iter().zip(places(data_dir)).filter_map(|(volume, dir)| Some((volume, space(&dir)?))).collect()
 }
 
 fn space(dir: &Path) -> Option<Space> {
@@ -165,13 +167,12 @@ mod tests {
     fn pg_wal_is_measured_only_outside_the_data_directory() {
         let dir = tempfile::tempdir().unwrap();
         let data = dir.path().join("data");
-        assert_eq!(disk_space(&data).data, None);
+        assert_eq!(disk_space(&data), []);
         std::fs::create_dir_all(data.join("pg_wal")).unwrap();
-        assert!(disk_space(&data).data.is_some_and(|space| space.size > 0 && space.available <= space.size));
-        assert_eq!(disk_space(&data).wal, None);
+        assert!(matches!(disk_space(&data)[..], [("data", space)] if space.size > 0 && space.available <= space.size));
         std::fs::rename(data.join("pg_wal"), dir.path().join("wal")).unwrap();
         std::os::unix::fs::symlink("../wal", data.join("pg_wal")).unwrap();
-        assert!(disk_space(&data).wal.is_some());
+        assert!(matches!(disk_space(&data)[..], [("data", _), ("wal", _)]));
     }
 
     #[test]

@@ -24,5 +24,6 @@ pub(crate) mod slot_consumers;
 mod slot_sync;
 mod standby_site;
 pub(crate) mod stray_timelines;
+mod workload;
 pub(crate) mod writable_paths;
 pub(crate) mod zookeeper_leader;

@@ -29,6 +29,7 @@ use super::restore_tests::RestoreTests;
 use super::slot_consumers::ConsumerWatch;
 use super::standby_site::StandbySiteWatch;
 use super::stray_timelines::TimelineWatch;
+use super::workload::Workload;
 use super::writable_paths::WritablePaths;
 use super::zookeeper_leader::ZooKeeperLeader;
 use crate::context::Context;
@@ -58,6 +59,7 @@ pub(crate) struct Monitors {
     slot_consumers: ConsumerWatch,
     standby_site: StandbySiteWatch,
     virtual_ip: VirtualIpWatch,
+    workload: Workload,
     writable_paths: WritablePaths,
 }
 
@@ -93,6 +95,7 @@ impl Monitors {
             slot_consumers: ConsumerWatch::default(),
             standby_site: StandbySiteWatch::default(),
             virtual_ip: VirtualIpWatch::default(),
+            workload: Workload::start(context)?,
             writable_paths: WritablePaths::default(),
         })
     }
@@ -130,6 +133,7 @@ impl Monitors {
         let is_standby_leader =
             documents.mode().is_standby() && documents.leader.as_ref() == Some(&context.config.name);
         found.extend(self.virtual_ip.poll(&context.virtual_ip, observation.now, has_lease || is_standby_leader));
+        found.extend(self.workload.exchange(context, observation, documents));
         found.extend(self.writable_paths.poll(context, observation.now));
         found
     }

@@ -29,6 +29,11 @@ pub(super) async fn unanalyzed(State(api): State<Api>) -> Response {
     json(&api.context.quarantined.recent().await.unanalyzed)
 }
 
+pub(super) async fn table_counters(State(api): State<Api>) -> Response {
+    let counters = api.context.measurements.table_counters().clone();
+    json(&counters)
+}
+
 pub(super) async fn cluster(State(api): State<Api>, Now(published): Now) -> Response {
     json(&cluster_view(&api.context, &published))
 }

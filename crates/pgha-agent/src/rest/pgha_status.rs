@@ -46,6 +46,7 @@ pub(super) fn pgha_status(context: &Context, published: &StatusSnapshot) -> Pgha
         own_settings: published.own_settings.clone(),
         balancers: context.balancers.asking(now, Millis(published.timing.base_ttl().0 / 4)),
         findings: published.findings.iter().map(|(finding, since)| FindingView::new(finding, *since)).collect(),
+        vitals: context.measurements.vitals(),
         zookeeper: Some(published.zookeeper.view(&published.timing)),
         disturbances: context.disturbances.lock().history.views(),
         site: published.site.clone(),

@@ -1,41 +1,57 @@
-//! Figures that background checks measure for the metrics, which must not wait for a disk.
+//! Figures that background checks measure for the REST API, which must not wait for a disk.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use jiff::Timestamp;
+use pgha_core::types::time::{Instant, Millis};
+use pgha_core::wire::rest::{DiskView, Vitals};
+use pgha_host::clock;
 
-/// The size and the free space of a file system, in bytes. Like the percentage of `df`, both omit the blocks that are
-/// reserved for root.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Space {
-    pub(crate) size: u64,
-    pub(crate) available: u64,
-}
+use super::disk_trend::{DiskTrend, Space};
+use super::table_counters::TableCounters;
 
-/// The space of each file system that PostgreSQL writes to; `None` while its directory does not exist.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct DiskSpace {
-    pub(crate) data: Option<Space>,
-    /// Also `None` if `pg_wal` is inside the data directory.
-    pub(crate) wal: Option<Space>,
-}
+/// A file system that has not been measured for this long is no longer this member's.
+const OUTDATED: Millis = Millis::from_secs(180);
 
 /// The latest figures.
 #[derive(Debug, Default)]
 pub(crate) struct Measurements {
-    disk_space: Mutex<DiskSpace>,
+    activity: Mutex<Vitals>,
+    /// By volume: its history, and when it was last measured.
+    disks: Mutex<BTreeMap<String, (DiskTrend, Instant, DiskView)>>,
     failovers: AtomicU64,
     newest_backup: Mutex<Option<Timestamp>>,
+    table_counters: Mutex<TableCounters>,
 }
 
 impl Measurements {
-    pub(crate) fn disk_space(&self) -> DiskSpace {
-        *self.disk_space.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn vitals(&self) -> Vitals {
+        Vitals { disks: self.disks(), ..self.activity.lock().unwrap_or_else(PoisonError::into_inner).clone() }
     }
 
-    pub(crate) fn set_disk_space(&self, space: DiskSpace) {
-        *self.disk_space.lock().unwrap_or_else(PoisonError::into_inner) = space;
+    /// Sets all vitals but the disks.
+    pub(crate) fn set_activity(&self, vitals: Vitals) {
+        *self.activity.lock().unwrap_or_else(PoisonError::into_inner) = vitals;
+    }
+
+    pub(crate) fn disks(&self) -> Vec<DiskView> {
+        let (disks, now) = (self.disks.lock().unwrap_or_else(PoisonError::into_inner), clock::now());
+        disks.values().filter(|(_, at, _)| now.since(*at) < OUTDATED).map(|(_, _, view)| view.clone()).collect()
+    }
+
+    pub(crate) fn record_space(&self, volume: &str, space: Space) {
+        let (mut disks, now) = (self.disks.lock().unwrap_or_else(PoisonError::into_inner), clock::now());
+        let mut trend = disks.remove(volume).map(|(trend, ..)| trend).unwrap_or_default();
+        let forecast = trend.record(now, space);
+        let view =
+            DiskView { volume: volume.to_owned(), size_bytes: space.size, available_bytes: space.available, forecast };
+        disks.insert(volume.to_owned(), (trend, now, view));
+    }
+
+    pub(crate) fn table_counters(&self) -> MutexGuard<'_, TableCounters> {
+        self.table_counters.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// When the newest backup ended, as of this member's last check as the primary.

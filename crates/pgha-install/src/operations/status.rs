@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::{OptionFuture, join_all, join4};
 use pgha_client::Client;
-use pgha_core::diagnostics::finding::ENDANGER_RECOVERY;
+use pgha_core::diagnostics::finding::{ENDANGER_RECOVERY, STOP_APPLICATIONS};
 use pgha_core::restore::TestResult;
 use pgha_inventory::model::{Cluster, Host};
 
@@ -136,7 +136,7 @@ impl HostStatus {
         if let Some(facts) = facts {
             status.differences = plan.map_or(0, |plan| plan.items.len());
             status.certified_until = facts.certified_until.as_ref().and_then(|end| Some(end.get(..10)?.to_owned()));
-            let is_urgent = |code: &str| ENDANGER_RECOVERY.contains(&code) || code == "pooler_logins_fail";
+            let is_urgent = |code: &str| ENDANGER_RECOVERY.contains(&code) || STOP_APPLICATIONS.contains(&code);
             let findings = facts.findings.iter().filter(|it| is_urgent(&it.code));
             status.findings = findings.cloned().collect();
         }
@@ -171,7 +171,7 @@ mod tests {
     use crate::output::status::table;
 
     #[test]
-    fn only_findings_that_endanger_a_recovery_need_attention() {
+    fn only_findings_that_endanger_a_recovery_or_stop_applications_need_attention() {
         use pgha_core::diagnostics::finding::Finding;
 
         let hosts = "hosts = [{ name = 'db1', address = '10.0.0.1', roles = ['postgres', 'zookeeper', 'archive'] }]";
@@ -184,6 +184,7 @@ mod tests {
         assert!(
             status(Finding::RoleRepaired { role: "replicator".to_owned(), what: "password".to_owned() }).is_healthy()
         );
+        assert!(!status(Finding::DiskFilling { volume: "data".to_owned() }).is_healthy());
         let unready = status(Finding::NoSpaceForClone { directory: "/data".to_owned() });
         assert!(!unready.is_healthy());
         assert!(table(&[unready]).contains("\ndb1: no_space_for_clone: the disk of /data"));

@@ -34,7 +34,7 @@ pub struct HostStatus {
     pub versions: BTreeMap<&'static str, Option<String>>,
     /// The date on which its first certificate expires.
     pub certified_until: Option<String>,
-    /// Its agent's findings that endanger a recovery or keep pooled clients out.
+    /// Its agent's findings that endanger a recovery or stop applications.
     pub findings: Vec<FindingView>,
 }
 

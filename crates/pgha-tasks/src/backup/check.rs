@@ -8,6 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use nix::sys::statvfs::statvfs;
 use pgha_core::pgbackrest::{Entry, Stanza};
 use pgha_core::restore::BackupKind;
 use pgha_core::types::lsn::Timeline;
@@ -59,6 +60,7 @@ async fn check(settings: &Settings, repository: &Repository, state_dir: &Path) -
     let gap = find_gap(pgbackrest, &stanza, number, previous.is_none()).await?;
     let marker = gap.as_ref().and_then(|gap| gap.marker.as_ref());
     log_failure("update the markers", mark(pgbackrest, number, marker).await);
+    log_failure("report the free space", mark_space(settings, repository, &stanza).await);
     let unwritable = || format!("cannot write to {}", state_dir.display());
     let Some(Gap { text, remedy, .. }) = gap else {
         return files::remove(&gap_file).and_then(|()| files::remove(&answered)).with_context(unwritable);
@@ -168,6 +170,20 @@ async fn missing_files(
 }
 
 /// Makes `wanted` the only marker of an unrestorable backup.
+/// Not during a backup, whose rate would not last.
+async fn mark_space(settings: &Settings, repository: &Repository, stanza: &Stanza) -> anyhow::Result<()> {
+    let Some(directory) = repository.directory.as_deref().filter(|_| !stanza.is_backing_up()) else { return Ok(()) };
+    let disk = statvfs(directory)?;
+    let (used, available) = (disk.blocks().saturating_sub(disk.blocks_free()), disk.blocks_available());
+    let wanted =
+        Marker::Space { size: (used + available) * disk.fragment_size(), available: available * disk.fragment_size() };
+    let existing = Marker::list(settings.pgbackrest(), repository.number).await?;
+    for marker in [&wanted].into_iter().chain(existing.iter().filter(|marker| marker.is_space())) {
+        marker.set(settings.pgbackrest(), repository.number, &existing, *marker == wanted).await?;
+    }
+    Ok(())
+}
+
 async fn mark(pgbackrest: Pgbackrest<'_>, number: u32, wanted: Option<&Marker>) -> anyhow::Result<()> {
     let existing = Marker::list(pgbackrest, number).await?;
     for marker in wanted.into_iter().chain(&existing).filter(|marker| matches!(marker, Marker::Unrestorable { .. })) {

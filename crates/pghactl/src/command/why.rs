@@ -1,6 +1,7 @@
 //! `why`: queries every agent for the reason of its state and for its findings.
 
 mod report;
+mod vitals;
 
 use std::collections::BTreeSet;
 

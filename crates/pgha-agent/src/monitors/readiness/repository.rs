@@ -21,6 +21,7 @@ use tokio::sync::watch;
 
 use super::roles::CheckScope;
 use crate::context::Context;
+use crate::state::disk_trend::Space;
 
 /// Between two checks.
 const PAUSE: Duration = Duration::from_secs(40);
@@ -148,6 +149,9 @@ async fn check_repositories(context: &Context, stanza: &str, config: &Path, is_p
                     tracing::debug!(%error, repository = number, "cannot check for the history file");
                 }
                 let markers = Marker::list(Pgbackrest { stanza, config }, number).await.unwrap_or_default();
+                if let Some(&Marker::Space { size, available }) = markers.iter().find(|it| it.is_space()) {
+                    context.measurements.record_space(&format!("repo{number}"), Space { size, available });
+                }
                 if markers.contains(&Marker::Unexpired) {
                     unexpired = Some((Finding::ExpireFailed { repository: number }, Duration::ZERO));
                 }

@@ -7,20 +7,18 @@ use crate::context::Context;
 use crate::ha_loop::StatusSnapshot;
 
 pub(super) fn render(out: &mut Exposition, context: &Context, published: &StatusSnapshot) {
-    let space = context.measurements.disk_space();
-    let volumes = [("data", space.data), ("wal", space.wal)];
-    let volumes = volumes.iter().filter_map(|(volume, space)| Some((volume, (*space)?)));
+    let disks = context.measurements.disks();
     out.gauges(
         "pgha_disk_size_bytes",
-        "Size of the file system of the data directory (data), or of a separate pg_wal (wal).",
+        "Size of the file system of the data directory (data), of a separate pg_wal (wal) or, on the primary, of a repository (repo1).",
         "volume",
-        volumes.clone().map(|(volume, space)| (volume, space.size)),
+        disks.iter().map(|disk| (&disk.volume, disk.size_bytes)),
     );
     out.gauges(
         "pgha_disk_available_bytes",
-        "Space on that file system that PostgreSQL can use.",
+        "Space on that file system that is available.",
         "volume",
-        volumes.map(|(volume, space)| (volume, space.available)),
+        disks.iter().map(|disk| (&disk.volume, disk.available_bytes)),
     );
     let loaded = context.reloadable.current();
     out.gauge(

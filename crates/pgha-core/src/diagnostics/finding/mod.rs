@@ -19,4 +19,4 @@ mod view;
 mod zookeeper;
 
 pub use detect::findings;
-pub use table::{ENDANGER_RECOVERY, Finding, Place};
+pub use table::{ENDANGER_RECOVERY, Finding, Place, STOP_APPLICATIONS};

@@ -166,6 +166,18 @@ findings! {
     /// Disk.
     DiskFull = "disk_full", "the file system of the data directory or of pg_wal is full: writes fail", "free space, but do not delete files in pg_wal; WAL accumulates if archiving fails or a slot is inactive (see pg_replication_slots)";
     /// Disk.
+    DiskFilling { volume: String } = "disk_filling", "the {volume} disk will be full within a day at its current rate", "`pghactl why` shows the time that is left; enlarge the disk, or stop what fills it (docs/guides/troubleshooting.md, \"A disk is full\")";
+    /// Workload.
+    SessionsBlocked { blocker: String, remedy: String } = "sessions_blocked", "sessions wait for locks behind {blocker}; {remedy}", "see what it does with `sudo pghactl top` before you end it; set idle_in_transaction_session_timeout and lock_timeout for the application's role";
+    /// Workload.
+    VacuumHeldBack { holder: String, remedy: String } = "vacuum_held_back", "{holder} keeps vacuum from removing dead rows; {remedy}", "tables bloat and wraparound nears until it ends; `sudo pghactl top` shows what a session does";
+    /// Workload.
+    WraparoundNear { counter: String, database: String } = "wraparound_near", "the {counter} of database {database} are nearing wraparound, at which PostgreSQL refuses writes", "end what holds the vacuum horizon in `pghactl why`, then run VACUUM in that database as a superuser; for multixact members, run VACUUM FREEZE";
+    /// Workload.
+    AutovacuumOff { why: String } = "autovacuum_off", "autovacuum is off: {why}", "turn it on with `pghactl config set` or ALTER TABLE, unless your own jobs run VACUUM and ANALYZE";
+    /// Workload.
+    AutovacuumBehind { table: String } = "autovacuum_behind", "autovacuum has not vacuumed {table} for an hour, although it has twice the dead rows of its threshold", "run VACUUM on it; if pg_stat_progress_vacuum shows all workers busy, raise autovacuum_vacuum_cost_limit with `pghactl config set`; otherwise look for errors and canceled workers in the server log";
+    /// Disk.
     DiskBroken { disk: Disk } = "disk_broken", "the disk of the data directory or of pg_wal {disk}", "see `dmesg`; a file system that became read-only after an error must be remounted";
     /// PostgreSQL.
     PostgresDied { at: String, why: String } = "postgres_died", "PostgreSQL crashed at {at}: {why}", "see `journalctl -u pgha-postgres` for the failed query or extension, and `dmesg` for the OOM killer; this finding clears after an hour";
@@ -214,7 +226,7 @@ findings! {
     /// Clients.
     PoolerUnreachable { balancer: NodeName, address: String, why: String } = "pooler_unreachable", "the pooler on {balancer} does not answer at {address}: {why}; its clients may get errors in a switchover or restart", "check pgha-pgbouncer@write, pgha-pgbouncer@read and HAProxy on that host, and that members can reach these ports; `pgha-install` repairs their configuration";
     PoolerLoginsFail { balancer: NodeName, address: String, why: String } = "pooler_logins_fail", "clients cannot log in to the pooler on {balancer} at {address}: {why}", "read the journal of pgha-pgbouncer@write and pgha-pgbouncer@read on that host; `pgha-install INVENTORY` repairs the role, privileges and function for its password lookups";
-    PoolerStarved { balancer: NodeName, address: String, role: String, database: String } = "pooler_starved", "role {role} gets no connection to database {database} from the pooler on {balancer} at {address}", "if other roles use all connections, raise pooler.busy_roles or the pool sizes in the inventory; otherwise look for refused logins in the server log";
+    PoolerStarved { balancer: NodeName, address: String, role: String, database: String } = "pooler_starved", "role {role} gets no connection to database {database} from the pooler on {balancer} at {address}", "`sudo pghactl top` shows the transactions that hold the connections; if they are short, raise pooler.busy_roles or the pool sizes in the inventory; otherwise look for refused logins in the server log";
     /// Configuration.
     ConfigurationWaits { keys: String } = "configuration_waits", "changes of {keys} in agent.toml need a restart of the agent", "run `systemctl restart pgha-agent`; PostgreSQL keeps running";
     /// Configuration.
@@ -256,6 +268,18 @@ pub const ENDANGER_RECOVERY: [&str; 15] = [
     "stray_timeline",
 ];
 
+/// The codes of findings that mean that applications are stopped, or will be, although the cluster works.
+pub const STOP_APPLICATIONS: [&str; 8] = [
+    "autovacuum_behind",
+    "autovacuum_off",
+    "disk_filling",
+    "pooler_logins_fail",
+    "pooler_starved",
+    "sessions_blocked",
+    "vacuum_held_back",
+    "wraparound_near",
+];
+
 /// Where a PostgreSQL parameter is configured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Place {
@@ -284,7 +308,7 @@ mod tests {
     fn codes_are_unique() {
         let codes: BTreeSet<_> = Finding::TABLE.iter().map(|row| row.0).collect();
         assert_eq!(codes.len(), Finding::TABLE.len());
-        assert!(ENDANGER_RECOVERY.iter().all(|code| codes.contains(code)));
+        assert!(ENDANGER_RECOVERY.iter().chain(&STOP_APPLICATIONS).all(|code| codes.contains(code)));
     }
 
     /// `docs/reference/findings.md` is generated from the table above; `PGHA_BLESS=1` regenerates it.

@@ -24,6 +24,7 @@ mod site;
 mod source;
 mod status;
 mod unlogged;
+mod vitals;
 
 pub use activity::{Activity, Session, Statement};
 pub use adoption::{HoldBody, source_server_name};
@@ -45,3 +46,4 @@ pub use site::{SitePrimary, SiteReport, SiteStatus, StandbyLeader};
 pub use source::SourceReport;
 pub use status::{About, PatroniStatus, Replication, Xlog};
 pub use unlogged::Unlogged;
+pub use vitals::{BlockedView, DiskView, Forecast, HorizonView, Vitals, WraparoundView};

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ensemble::EnsembleView, site::SiteStatus};
+use super::{ensemble::EnsembleView, site::SiteStatus, vitals::Vitals};
 use crate::lease::renewal::RenewalId;
 use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::{Epoch, NodeName};
@@ -84,6 +84,9 @@ pub struct PghaStatus {
     /// What an operator should know beside the reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<FindingView>,
+    /// Lock waits, the vacuum horizon, wraparound and disk space.
+    #[serde(default)]
+    pub vitals: Vitals,
     /// ZooKeeper, as it serves this member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zookeeper: Option<EnsembleView>,

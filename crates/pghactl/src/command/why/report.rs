@@ -1,4 +1,4 @@
-//! The text of `why`: the verdict, one line per member, each finding once, then the recent disturbances.
+//! The text of `why`: the verdict, one line per member, the vitals, each finding once, then the recent disturbances.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -9,6 +9,7 @@ use pgha_core::types::time::Millis;
 use pgha_core::wire::rest::{EnsembleView, FindingView, Lag, MemberView, ServerHealth, ServerView, SiteStatus};
 use pgha_core::wire::{Mode, PghaStatus};
 
+use super::vitals;
 use crate::site;
 
 /// Without `--verbose`, only this many disturbances are listed,
@@ -95,7 +96,8 @@ impl Report<'_> {
     /// Everything after the verdict, as paragraphs.
     pub(super) fn paragraphs(&self) -> Vec<String> {
         let members: Vec<String> = self.members.iter().map(|member| self.member(member)).collect();
-        let paragraphs = [members.join("\n"), self.zookeeper(), self.findings(), self.disturbances()];
+        let vitals = vitals::paragraph(&self.answers().collect::<Vec<_>>());
+        let paragraphs = [members.join("\n"), self.zookeeper(), vitals, self.findings(), self.disturbances()];
         paragraphs.into_iter().filter(|text| !text.is_empty()).collect()
     }
 
@@ -236,14 +238,7 @@ fn one_line(text: &str) -> String {
 
 /// The time since then in its two largest units; `None` if it lies in the future.
 fn age(since: Timestamp, now: Timestamp) -> Option<String> {
-    let seconds = u64::try_from(now.duration_since(since).as_secs()).ok()?;
-    let (days, hours, minutes) = (seconds / 86_400, seconds / 3600 % 24, seconds / 60 % 60);
-    Some(match (days, hours, minutes) {
-        (0, 0, 0) => format!("{seconds} s"),
-        (0, 0, minutes) => format!("{minutes} min {} s", seconds % 60),
-        (0, hours, minutes) => format!("{hours} h {minutes} min"),
-        (days, hours, _) => format!("{days} d {hours} h"),
-    })
+    u64::try_from(now.duration_since(since).as_secs()).ok().map(vitals::span)
 }
 
 #[cfg(test)]

@@ -1,0 +1,113 @@
+//! Forecasts when a file system will be full, from the history of its use.
+
+use pgha_core::types::time::{Instant, Millis};
+use pgha_core::wire::rest::{DiskView, Forecast};
+
+/// Each half has one weekly cycle of backups.
+const HISTORY: Millis = Millis::from_secs(14 * DAY);
+const SHORTEST_WINDOW: Millis = Millis::from_secs(20);
+const DAY: u64 = 24 * 3600;
+
+/// A rate is trusted for this many times as long as it has been observed.
+const REACH: u64 = 12;
+
+/// The size and the free space of a file system, in bytes. Like the percentage of `df`, both omit the blocks that are
+/// reserved for root.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Space {
+    pub(crate) size: u64,
+    pub(crate) available: u64,
+}
+
+/// The bytes in use at a time.
+type Sample = (Instant, u64);
+
+/// Oldest first, and the sparser the older: there are fewer than a hundred.
+#[derive(Debug, Default)]
+pub(crate) struct DiskTrend(Vec<Sample>);
+
+impl DiskTrend {
+    /// Returns the soonest forecast that can be trusted, or else that of the whole history.
+    pub(crate) fn record(&mut self, now: Instant, space: Space) -> Option<Forecast> {
+        let mut kept = None;
+        self.0.retain(|(at, _)| {
+            let age = now.since(*at);
+            let keeps = age <= HISTORY && kept.is_none_or(|kept| at.since(kept).0 >= age.0 / 8);
+            kept = if keeps { Some(*at) } else { kept };
+            keeps
+        });
+        self.0.push((now, space.size.saturating_sub(space.available)));
+        let windows = (0..self.0.len()).filter_map(|first| forecast(&self.0[first..], space.available));
+        windows.filter(is_trusted).min().or_else(|| forecast(&self.0, space.available))
+    }
+}
+
+/// Uses the slower half of the window, so that a single step, such as a backup or a temporary file, predicts nothing.
+fn forecast(window: &[Sample], available: u64) -> Option<Forecast> {
+    let (first, last) = (*window.first()?, *window.last()?);
+    let length = last.0.since(first.0);
+    let middle = *window.iter().min_by_key(|(at, _)| at.since(first.0).0.abs_diff(length.0 / 2))?;
+    let full_in = |from: Sample, to: Sample| {
+        let millis = u128::from(available) * u128::from(to.0.since(from.0).0);
+        u64::try_from(millis.checked_div(to.1.checked_sub(from.1)?.into())? / 1000).ok()
+    };
+    let full_in_seconds = full_in(first, middle)?.max(full_in(middle, last)?);
+    (length >= SHORTEST_WINDOW).then_some(Forecast { full_in_seconds, window_seconds: length.0 / 1000 })
+}
+
+fn is_trusted(forecast: &Forecast) -> bool {
+    forecast.full_in_seconds <= REACH * forecast.window_seconds
+}
+
+/// It will be full within a day. A bulk load into an empty disk does not count.
+pub(crate) fn is_filling(disk: &DiskView) -> bool {
+    disk.available_bytes < disk.size_bytes / 5 * 2
+        && disk.forecast.is_some_and(|it| is_trusted(&it) && it.full_in_seconds <= DAY)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const GB: u64 = 1 << 30;
+    const HOUR: u64 = 3600;
+
+    /// The state of a disk of 1,000 GB every `step` seconds, given its use at each time.
+    fn watch(seconds: u64, step: u64, used: impl Fn(u64) -> u64) -> Vec<DiskView> {
+        let mut trend = DiskTrend::default();
+        let view = |second| {
+            let space = Space { size: 1000 * GB, available: 1000 * GB - used(second) };
+            let forecast = trend.record(Instant(second * 1000), space);
+            assert!(trend.0.len() < 100);
+            DiskView { volume: String::new(), size_bytes: space.size, available_bytes: space.available, forecast }
+        };
+        (0..=seconds / step).map(|index| index * step).map(view).collect()
+    }
+
+    #[test]
+    fn steady_growth_is_forecast_exactly_and_reported_a_day_ahead() {
+        let states = watch(29 * DAY, 600, |second| 700 * GB + 10 * GB * second / DAY);
+        for (index, state) in (0..).zip(&states).skip(2) {
+            let left = 30 * DAY - index * 600;
+            assert!(state.forecast.unwrap().full_in_seconds.abs_diff(left) < 10, "{state:?}");
+            assert!(left == DAY || !is_filling(state), "{state:?}");
+        }
+        assert!(is_filling(watch(30 * DAY - HOUR, 600, |second| 700 * GB + 10 * GB * second / DAY).last().unwrap()));
+    }
+
+    #[test]
+    fn a_runaway_is_reported_after_a_quiet_day_and_a_cleanup() {
+        let used = |second: u64| if second < HOUR { 990 * GB } else { 700 * GB + GB * second.saturating_sub(DAY) / 10 };
+        let last = watch(DAY + 600, 5, used).pop().unwrap();
+        assert!(is_filling(&last) && last.forecast.unwrap().full_in_seconds.abs_diff(2400) < 5, "{last:?}");
+    }
+
+    #[test]
+    fn steps_cycles_and_loads_into_an_empty_disk_are_not_reported() {
+        let step = watch(2 * HOUR, 5, |second| if second < HOUR { 700 * GB } else { 950 * GB });
+        assert!(step.iter().all(|state| state.forecast.is_none()));
+        let backups = watch(30 * DAY, 600, |second| 700 * GB + second % (7 * DAY) / DAY * 30 * GB);
+        let load = watch(500, 5, |second| second * GB);
+        assert_eq!(backups.iter().chain(&load).find(|state| is_filling(state)), None);
+    }
+}
