@@ -14,7 +14,7 @@ use pgha_core::config::split_host_port;
 use pgha_core::types::name::NodeName;
 use pgha_core::upgrade::UpgradeStatus;
 use pgha_core::wire::rest::{
-    BackupBody, BackupId, BackupRequests, BackupStatus, Backups, DiscardedList, FailsafeBody, HoldBody,
+    Activity, BackupBody, BackupId, BackupRequests, BackupStatus, Backups, DiscardedList, FailsafeBody, HoldBody,
     LastRestoreTest, ReconnectBody, RestartBody, RestorePoint, SiteReport, SourceReport, SwitchoverBody,
     UnanalyzedList, Unlogged, WitnessBody,
 };
@@ -317,6 +317,12 @@ impl Client {
         self.read("/pgha/unlogged", Unlogged::parse).await
     }
 
+    /// `GET /pgha/activity`: a sample of the member's sessions and statement statistics. It needs the password.
+    pub async fn activity(&self) -> Result<Activity, ClientError> {
+        let body = self.large_document("/pgha/activity").await?;
+        Activity::parse(&body).map_err(|source| ClientError::Body { address: self.address.text.clone(), source })
+    }
+
     /// `GET /pgha/site`: what the member knows of its site.
     pub async fn site(&self) -> Result<SiteReport, ClientError> {
         self.read("/pgha/site", SiteReport::parse).await
@@ -467,6 +473,13 @@ impl Client {
     /// `GET` of a status document, without parsing it.
     pub async fn document(&self, path: &str) -> Result<Bytes, ClientError> {
         Ok(self.call(Method::GET, path, Bytes::new(), self.deadlines.complete).await?.body)
+    }
+
+    /// The same for one that grows with the server's load. It opens a connection of its own.
+    pub async fn large_document(&self, path: &str) -> Result<Vec<u8>, ClientError> {
+        let mut body = Vec::new();
+        self.download(Method::GET, path, FILE_LIMIT, &mut body).await?;
+        Ok(body)
     }
 
     async fn read<T>(&self, path: &str, parse: fn(&[u8]) -> Result<T, WireError>) -> Result<T, ClientError> {

@@ -61,6 +61,7 @@ fn released_rest_response_keys() {
         ("GET /pgha", output_keys::<rest::PghaStatus>()),
         ("GET /pgha/discarded", output_keys::<rest::DiscardedList>()),
         ("GET /pgha/unanalyzed", output_keys::<rest::UnanalyzedList>()),
+        ("GET /pgha/activity", output_keys::<rest::Activity>()),
         ("GET /pgha/unlogged", output_keys::<rest::Unlogged>()),
         ("GET /pgha/backup", output_keys::<rest::BackupStatus>()),
         ("GET /pgha/backup-requests", output_keys::<rest::BackupRequests>()),

@@ -70,6 +70,12 @@ pub(crate) enum Command {
     Topology(Watch),
     /// Explain the state of the cluster and of each member, with findings and advice
     Why(Why),
+    /// Show the sessions, waits, blocking trees and costliest statements of all members
+    #[command(long_about = "Show the sessions, waits, blocking trees and costliest statements of all members.\n\n\
+        In a terminal it refreshes until Ctrl-C, and shows what statements have used since the previous sample. In a \
+        pipe it prints once, with their totals. Idle sessions and pgha's own are listed only if they block another or \
+        wait for a lock. Queries can contain data, so it needs the password, as commands that make changes do.")]
+    Top(Top),
     /// List the transactions discarded when a former primary rejoined, and where their WAL is saved
     #[command(
         long_about = "List the transactions discarded when a former primary rejoined, and where their WAL is saved.\n\n\
@@ -215,6 +221,22 @@ pub(crate) struct Why {
     /// Output format
     #[arg(short, long, value_enum, default_value = "pretty")]
     pub(crate) format: Prose,
+}
+
+/// `pghactl top`.
+#[derive(Debug, Args)]
+pub(crate) struct Top {
+    /// Only this member
+    #[arg(value_parser = node_name)]
+    pub(crate) member: Option<NodeName>,
+
+    /// Refresh at this interval
+    #[arg(short, long, value_name = "SECONDS", default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    pub(crate) watch: u64,
+
+    /// Print one complete sample as JSON
+    #[arg(long)]
+    pub(crate) json: bool,
 }
 
 /// How sentences are printed.

@@ -18,6 +18,7 @@ mod restart;
 mod rolling_restart;
 mod strict;
 mod switchover;
+mod top;
 mod unlogged;
 mod version;
 mod why;
@@ -39,6 +40,7 @@ pub(crate) async fn run(cli: &Cli) -> Result<(), Failure> {
         Command::Topology(watch) => list::topology(&settings, watch).await,
         Command::History(output) => history::history(&settings, output).await,
         Command::Why(why) => why::why(&settings, why).await,
+        Command::Top(arguments) => top::top(&settings, arguments).await,
         Command::Discarded(arguments) => discarded::discarded(&settings, arguments).await,
         Command::Backup(arguments) => backup::backup(&settings, arguments).await,
         Command::Backups(arguments) => backups::backups(&settings, arguments).await,

@@ -25,6 +25,14 @@ pub(crate) fn clear() -> io::Result<()> {
     out.flush()
 }
 
+/// Replaces what the terminal shows, without flicker. A line with wide characters is cut off instead of wrapped.
+pub(crate) fn redraw(lines: &[String]) -> io::Result<()> {
+    let lines: String = lines.iter().map(|line| format!("\x1b[2K{line}\n")).collect();
+    let mut out = io::stdout().lock();
+    out.write_all(format!("\x1b[?7l\x1b[H{lines}\x1b[J\x1b[?7h").as_bytes())?;
+    out.flush()
+}
+
 /// Asks before something is changed; `yes` answers beforehand.
 pub(crate) fn confirm(question: &str, yes: bool) -> Result<(), Failure> {
     if yes {

@@ -259,7 +259,7 @@ impl Console {
         Ok(None)
     }
 
-    async fn run(&mut self, command: &str) -> Result<Vec<Row>, QueryError> {
+    pub(super) async fn run(&mut self, command: &str) -> Result<Vec<Row>, QueryError> {
         let client = match self.client.take().filter(|client| !client.is_closed()) {
             Some(client) => client,
             None => timeout(LOGIN_TIMEOUT, self.log_in(&self.params))

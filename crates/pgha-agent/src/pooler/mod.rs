@@ -3,6 +3,7 @@
 //! Nothing is paused. HAProxy holds a pooler's logins while this member's health check fails, and `server_lifetime = 0` makes
 //! the pooler close each server connection after its transaction. See docs/internals/design-decisions.md.
 
+mod clients;
 mod console;
 mod defaults;
 mod drain;
@@ -13,6 +14,7 @@ mod restart;
 mod sessions;
 mod sizing;
 
+pub(crate) use clients::PooledClients;
 pub(crate) use console::{Console, ReconnectError};
 pub(crate) use defaults::{DefaultsReader, SessionDefaults};
 pub(crate) use drain::{CalledOff, PoolerDrain};

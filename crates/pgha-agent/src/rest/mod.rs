@@ -5,6 +5,7 @@
 //! I/O.
 
 mod access;
+mod activity;
 mod adoption;
 mod api;
 mod audit;

@@ -6,9 +6,9 @@ use axum::{Router, middleware};
 
 use super::api::Api;
 use super::{
-    access, adoption, audit, backup_offers, backup_request, backups, body_limit, configuration, continue_alone,
-    documents, failsafe, forward, health, lost_hosts, page, pooler, restart, restore, restore_point, site, source,
-    switchover, unlogged, upgrade, upgrade_files, wal, witness,
+    access, activity, adoption, audit, backup_offers, backup_request, backups, body_limit, configuration,
+    continue_alone, documents, failsafe, forward, health, lost_hosts, page, pooler, restart, restore, restore_point,
+    site, source, switchover, unlogged, upgrade, upgrade_files, wal, witness,
 };
 
 /// All routes except the health checks.
@@ -38,6 +38,7 @@ pub(super) fn router(api: Api) -> Router {
         ("/config", get(documents::config)),
         ("/failsafe", get(documents::failsafe)),
         ("/metrics", get(documents::metrics)),
+        ("/metrics/postgres", get(activity::exporter_metrics)),
     ];
     let changes = [
         ("/config", patch(configuration::patch).put(configuration::put)),
@@ -67,11 +68,15 @@ pub(super) fn router(api: Api) -> Router {
         .route_layer(DefaultBodyLimit::max(body_limit::BYTES))
         .route_layer(middleware::from_fn(body_limit::check))
         .route_layer(middleware::from_fn_with_state(api.clone(), access::check));
+    // Queries can have data values.
+    let operators = routes([("/pgha/activity", get(activity::activity))])
+        .route_layer(middleware::from_fn_with_state(api.clone(), access::check));
     let private = middleware::from_fn_with_state(api.clone(), access::private);
     routes(documents)
         .merge(forwarded)
         .merge(routes(page::routes()))
         .merge(changes)
+        .merge(operators)
         .route_layer(private)
         .fallback(health::nowhere)
         .with_state(api)

@@ -99,7 +99,7 @@ async fn a_canceled_or_terminated_commit_keeps_waiting_and_stays_invisible() {
         world.await_heir(&primary, &standby, SOON).await;
     }
     // The operator's own library is loaded, and the programs that the server runs are free of pgha's.
-    let usual = "CREATE EXTENSION pg_stat_statements; TABLE pg_stat_statements; COPY worms TO PROGRAM 'cat >/dev/null'";
+    let usual = "CREATE EXTENSION IF NOT EXISTS pg_stat_statements; TABLE pg_stat_statements; COPY worms TO PROGRAM 'cat >/dev/null'";
     assert!(succeeds(begin(&mut world, &primary, usual).await).await, "{}", world.logs());
 }
 

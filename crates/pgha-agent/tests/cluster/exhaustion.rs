@@ -8,7 +8,7 @@ use crate::balancer;
 use crate::world::{self, World};
 
 /// Sessions of the superuser, until there is no place left.
-async fn take_all(world: &mut World, name: &str) -> Vec<tokio_postgres::Client> {
+pub(super) async fn take_all(world: &mut World, name: &str) -> Vec<tokio_postgres::Client> {
     let mut sessions = Vec::new();
     loop {
         match world.member(name).connect().await {

@@ -55,6 +55,7 @@ mod superseded;
 mod takeover;
 mod timelines;
 mod timeouts;
+mod top;
 mod topology;
 mod undeclared_slots;
 mod unlogged;

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 use pgha_behavior::logins::{Balancer, Catalog, Maps, Pooler, Rule, Server, expand};
-use pgha_core::config::REWIND_USER;
+use pgha_core::config::{EXPORTER_USER, REWIND_USER};
 use pgha_core::postgres::hba::fields;
 use pgha_core::postgres::version::PgVersion;
 use pgha_inventory::model::{Cluster, Host, POOLER_ROLE};
@@ -95,6 +95,6 @@ pub(crate) fn own_addresses(cluster: &Cluster) -> Vec<IpAddr> {
 
 /// Removes the roles that pgha manages, and admits by its own lines.
 pub(crate) fn remove_own_roles(catalog: &mut Catalog, secrets: &Secrets) {
-    let own = [secrets.replication_user(), REWIND_USER];
+    let own = [secrets.replication_user(), REWIND_USER, EXPORTER_USER];
     catalog.roles.retain(|role| !own.contains(&role.name.as_str()) && !role.groups.contains(POOLER_ROLE));
 }

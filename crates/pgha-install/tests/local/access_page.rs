@@ -49,6 +49,7 @@ fn describe(port: &Port) -> (&'static str, &'static str) {
         6433 => ("PgBouncer, reads; with `[pooler]`", POOLED),
         6434 => ("HAProxy's drain service; with `[pooler]`", "mutual TLS"),
         16432 | 16433 => ("HAProxy, for its PgBouncer; with `[pooler]`", "listens on loopback"),
+        19187 => ("`postgres_exporter`, for its agent", "listens on loopback"),
         7000 => ("HAProxy statistics and metrics", "TLS, a password and `stats_networks`; read-only"),
         8008 => ("REST API", "TLS; all but health checks need a [password or a certificate](rest.md#access)"),
         8432 => ("pgBackRest", "mutual TLS"),

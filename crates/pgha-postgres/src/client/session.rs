@@ -27,7 +27,8 @@ const PLAIN: [(&str, &str); 13] = [
 ];
 
 /// What a superuser may set, too.
-const SUPERUSER: [(&str, &str); 2] = [("statement_timeout", "5s"), ("session_preload_libraries", "")];
+const SUPERUSER: [(&str, &str); 3] =
+    [("pg_stat_statements.track", "none"), ("statement_timeout", "5s"), ("session_preload_libraries", "")];
 
 /// The parameter that turns login triggers off. A role other than a superuser needs the `SET` privilege on it.
 pub const EVENT_TRIGGERS: &str = "event_triggers";

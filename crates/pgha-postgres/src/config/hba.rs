@@ -2,6 +2,7 @@
 
 use std::io;
 
+use pgha_core::config::EXPORTER_USER;
 use pgha_core::diagnostics::finding::Finding;
 use pgha_core::observation::UpgradeStage;
 use pgha_core::postgres::hba;
@@ -54,6 +55,7 @@ impl ConfigFiles {
         if lines.first() == Some(&format!("{local} trust")) {
             own = own.replacen(&format!("{local} peer\n"), "", 1);
         }
+        own.push_str(&format!("local postgres {EXPORTER_USER} peer\nhost all {EXPORTER_USER} all reject\n"));
         lines.iter().fold(own, |text, line| text + line + "\n")
     }
 

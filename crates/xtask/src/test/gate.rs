@@ -69,6 +69,7 @@ pub(super) const AGENT_TESTS: &[&str] = &[
     "takeover::the_only_member_is_restored_in_place",
     "timelines::members_rejoin_a_primary_that_is_idle_at_the_start_of_a_segment",
     "timeouts::only_members_get_the_short_replication_timeouts",
+    "top::who_blocks_whom_is_answered_although_the_waiters_hold_every_connection",
     "topology::permanent_slots_survive_a_failover",
     "unlogged::the_primary_names_unlogged_tables_of_all_databases",
     "versions::the_agent_does_not_start_with_programs_or_data_of_another_version",

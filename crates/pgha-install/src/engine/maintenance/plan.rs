@@ -325,6 +325,7 @@ mod tests {
             [
                 "b restart pgha-pgbackrest.service",
                 "b restart pgha-guard.service",
+                "b restart pgha-exporter.service",
                 "b restart pgha-agent.service",
                 "b restart PostgreSQL"
             ]

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
-use pgha_inventory::platform::package::LEGACY_TIME_ZONES;
 
 use super::hosts::Hosts;
 use crate::engine::outcome::Outcome;
@@ -18,7 +17,7 @@ pub(super) async fn check(hosts: &Hosts<'_>, facts: &mut BTreeMap<String, Facts>
     let checks = hosts.remotes.iter().filter(|remote| remote.host.package_directory.is_some()).filter_map(|remote| {
         let facts =
             facts.get(&remote.name()).filter(|facts| crate::preflight::can_install_packages(remote.host, facts))?;
-        (!facts.missing.is_empty() || facts.lacks_legacy_time_zones).then(|| (remote, facts.clone()))
+        (!facts.missing.is_empty() || !facts.missing_optional.is_empty()).then(|| (remote, facts.clone()))
     });
     let checks: Vec<_> = checks.collect();
     if checks.is_empty() {
@@ -41,8 +40,7 @@ async fn offer(remote: &Remote<'_>, facts: &Facts) -> Result<BTreeMap<String, St
         Err(failure) if !facts.missing.is_empty() => return Err(failure),
         _ => return Ok(BTreeMap::new()),
     };
-    let optional =
-        source.versions(&[LEGACY_TIME_ZONES.to_owned()]).into_keys().filter(|_| facts.lacks_legacy_time_zones);
+    let optional = source.versions(&Vec::from_iter(facts.missing_optional.iter().cloned())).into_keys();
     let missing: Vec<String> = facts.missing.iter().cloned().chain(optional).collect();
     source.check(&missing).await?;
     Ok(source.versions(&missing))

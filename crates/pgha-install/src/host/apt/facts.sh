@@ -17,11 +17,8 @@ for package in $packages; do
 $known" in *"
 $package installed "*) ;; *) missing="$missing $package" ;; esac
 done
+[ -n "$data" ] && [ ! -e /usr/share/zoneinfo/US/Eastern ] && missing="$missing tzdata-legacy"
 for package in $missing; do say missing "$package"; done
-if [ -n "$data" ] && [ ! -e /usr/share/zoneinfo/US/Eastern ]; then
-    say lacks_legacy_time_zones
-    missing="$missing tzdata-legacy"
-fi
 [ -n "$missing" ] && apt-cache policy $missing 2>/dev/null |
     while read -r key version; do
         case $key/$version in *:/) name=${key%:} ;; Candidate:/[0-9]*) say candidate "$name" "$version" ;; esac

@@ -58,8 +58,6 @@ pub struct Facts {
     pub unknown_parameters: BTreeSet<String>,
     /// Locales that exist.
     pub locales: BTreeSet<String>,
-    /// Whether a member with apt lacks time zone names such as `US/Eastern`.
-    pub lacks_legacy_time_zones: bool,
     /// Watchdog devices, each with its group.
     pub watchdogs: BTreeMap<String, String>,
     /// Watchdog devices that cannot be disarmed.
@@ -80,8 +78,10 @@ pub struct Facts {
     pub units: BTreeMap<String, UnitFact>,
     /// Versions of the installed packages. Where the operator installs them, those of their programs, or empty.
     pub packages: BTreeMap<String, String>,
-    /// Packages that are not installed.
+    /// Required packages that are not installed.
     pub missing: BTreeSet<String>,
+    /// The same for optional ones.
+    pub missing_optional: BTreeSet<String>,
     /// What the operator has yet to install, under the title of the software that it belongs to.
     pub lacking: BTreeMap<String, Vec<String>>,
     /// The versions that apt offers for missing packages; empty on a host without package lists.

@@ -8,7 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ipnet::IpNet;
 use jiff::Timestamp;
-use pgha_inventory::platform::needs;
+use pgha_inventory::platform::{needs, package};
 
 use super::model::{ClockAhead, DataDir, DiskFact, Facts, FileFact, ListenerFact, PgbackrestVersions, UnitFact};
 use super::network::Device;
@@ -108,6 +108,9 @@ impl Facts {
                 ["package", name, version] => {
                     facts.packages.insert((*name).to_owned(), (*version).to_owned());
                 }
+                ["missing", name] if package::OPTIONAL.contains(name) => {
+                    facts.missing_optional.insert((*name).to_owned());
+                }
                 ["missing", name] => _ = facts.missing.insert((*name).to_owned()),
                 ["candidate", name, version] => {
                     facts.candidates.insert((*name).to_owned(), (*version).to_owned());
@@ -155,7 +158,6 @@ impl Facts {
                 ["password_role", name] => _ = facts.password_roles.insert((*name).to_owned()),
                 ["database", name] => _ = facts.databases.insert((*name).to_owned()),
                 ["pooler_lookup", name, sum] => _ = facts.pooler_lookup.insert((*name).to_owned(), (*sum).to_owned()),
-                ["lacks_legacy_time_zones"] => facts.lacks_legacy_time_zones = true,
                 ["ssl", state] => facts.postgres_ssl = *state == "on",
                 ["done"] => complete = true,
                 _ => {}

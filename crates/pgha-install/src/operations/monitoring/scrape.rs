@@ -1,4 +1,4 @@
-//! The files of one cluster: scrape jobs for the agents and HAProxy, their targets and their credentials.
+//! The files of one cluster: scrape jobs for the agents, the exporters and HAProxy, their targets and their credentials.
 //!
 //! ZooKeeper has no job. Debian builds it without its Prometheus provider, so the agents export each server's state.
 
@@ -63,16 +63,22 @@ impl Scrape<'_> {
     /// The entries of `scrape_configs`.
     pub(super) fn jobs(&self) -> String {
         let tls = format!("    scheme: https\n    tls_config:\n      ca_file: {}\n", self.path(CA));
-        let mut text = self.job("agents", AGENTS) + &tls;
+        let mut access = tls.clone();
         if self.client.is_some() {
             let (certificate, key) = (self.path(CLIENT_CERTIFICATE), self.path(CLIENT_KEY));
-            text.push_str(&format!("      cert_file: {certificate}\n      key_file: {key}\n"));
+            access.push_str(&format!("      cert_file: {certificate}\n      key_file: {key}\n"));
         }
-        text.push_str(&self.login(read_only::USER, AGENTS_PASSWORD));
+        access.push_str(&self.login(read_only::USER, AGENTS_PASSWORD));
+        let mut text = self.job("agents", AGENTS, 1) + &access;
         // The targets have these labels too, so that `up` has them. Prometheus keeps those, and renames the agents'.
         text.push_str("    metric_relabel_configs:\n      - {action: labeldrop, regex: \"exported_(scope|name)\"}\n");
+        // No alert waits for the exporter, and each of its scrapes measures the files of all databases.
+        text.push_str(&self.job("postgres", AGENTS, 4));
+        text.push_str(&access);
+        text.push_str("    metrics_path: /metrics/postgres\n");
+        text.push_str("    relabel_configs:\n      - {target_label: job, replacement: pgha-postgres}\n");
         if self.has_balancer() {
-            text.push_str(&self.job("balancers", BALANCERS));
+            text.push_str(&self.job("balancers", BALANCERS, 1));
             if self.cluster.haproxy.stats_tls {
                 text.push_str(&tls);
             }
@@ -90,8 +96,8 @@ impl Scrape<'_> {
     }
 
     /// A job has its own interval: with Prometheus's default of a minute, one sample from a switchover would fire an alert.
-    fn job(&self, name: &str, targets: &str) -> String {
-        let (scope, seconds, targets) = (self.scope, self.request.interval.as_secs(), self.path(targets));
+    fn job(&self, name: &str, targets: &str, intervals: u64) -> String {
+        let (scope, seconds, targets) = (self.scope, intervals * self.request.interval.as_secs(), self.path(targets));
         format!(
             "  - job_name: pgha/{scope}/{name}\n    scrape_interval: {seconds}s\n    file_sd_configs:\n      - files: [{targets}]\n"
         )

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use pgha_core::config::{Pooler, REWIND_USER};
+use pgha_core::config::{EXPORTER_USER, Pooler, REWIND_USER};
 use pgha_inventory::model::{Cluster, POOLER_ROLE};
 use pgha_inventory::sql_objects::{Attribute, Database};
 
@@ -116,8 +116,9 @@ pub(crate) fn new_database_query(cluster: &Cluster, replication_user: &str) -> S
 
 impl<'a> Logins<'a> {
     pub(super) fn new(cluster: &'a Cluster, replication_user: &'a str, catalog: &'a Catalog) -> Self {
-        let is_own =
-            |name: &str| name == replication_user || name == REWIND_USER || name.starts_with(Pooler::LOOKUP_ROLE);
+        let is_own = |name: &str| {
+            [replication_user, REWIND_USER, EXPORTER_USER].contains(&name) || name.starts_with(Pooler::LOOKUP_ROLE)
+        };
         let mut applications = cluster.undeclared_owners();
         let mut members = BTreeMap::<_, Vec<_>>::new();
         for (name, role) in &catalog.roles {

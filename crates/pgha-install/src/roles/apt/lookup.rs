@@ -4,7 +4,6 @@
 //! only if the lists give a reason for doubt, or if the version of a missing program must be judged.
 
 use pgha_inventory::model::Host;
-use pgha_inventory::platform::package::LEGACY_TIME_ZONES;
 
 use super::repository::{self, CERTIFICATES_PACKAGE, SOURCE_FILE};
 use crate::host::facts::{Facts, SourceQuery};
@@ -14,8 +13,7 @@ use crate::roles::registry;
 
 /// The query for `host`, if it needs one.
 pub(crate) fn source_query(blueprint: &Blueprint, host: &Host, facts: &Facts) -> Option<SourceQuery> {
-    let mut packages = facts.missing.clone();
-    packages.extend(facts.lacks_legacy_time_zones.then(|| LEGACY_TIME_ZONES.to_owned()));
+    let packages = &facts.missing | &facts.missing_optional;
     let is_program =
         |name: &str| registry::ALL.iter().filter_map(|role| role.preflight().program()).any(|it| it.package == name);
     let is_doubtful = packages.iter().any(|name| !facts.candidates.contains_key(name) || is_program(name));

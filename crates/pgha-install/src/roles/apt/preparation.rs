@@ -18,11 +18,11 @@ pub(crate) fn installs_packages(id: &str) -> bool {
         || (paths.iter().any(|path| id.contains(path)) && !id.ends_with(UNATTENDED_UPGRADES))
 }
 
-/// Whether the run installs them on a member. They are optional, because a mirror or a package directory may lack them.
-fn installs_legacy_time_zones(host: &Host, facts: &Facts) -> bool {
+/// Whether the host lacks this optional package, and the run can install it.
+pub(in crate::roles) fn is_offered(host: &Host, facts: &Facts, package: &str) -> bool {
     // A host's own lists say nothing about its package directory.
     let is_offer_known = host.package_directory.is_none() || facts.sources.is_some();
-    facts.lacks_legacy_time_zones && is_offer_known && facts.candidates.contains_key(LEGACY_TIME_ZONES)
+    facts.missing_optional.contains(package) && is_offer_known && facts.candidates.contains_key(package)
 }
 
 pub(in crate::roles) fn for_every_host(context: &HostContext<'_>, steps: &mut StepBuilder) {
@@ -54,7 +54,7 @@ pub(in crate::roles) fn for_postgres(
     if !context.host.platform().installs_packages() {
         return;
     }
-    if installs_legacy_time_zones(context.host, context.facts) {
+    if is_offered(context.host, context.facts, LEGACY_TIME_ZONES) {
         steps.packages(&[LEGACY_TIME_ZONES]);
     }
     // Otherwise the package would create a cluster of its own.

@@ -2,7 +2,7 @@
 
 use pgha_core::postgres::version::PgVersion;
 use pgha_inventory::model::{Cluster, Host};
-use pgha_inventory::platform::package::LEGACY_TIME_ZONES;
+use pgha_inventory::platform::package::OPTIONAL;
 
 use crate::host::facts::{Facts, RepositoryError, Sources};
 use crate::roles::descriptor::Findings;
@@ -33,8 +33,7 @@ pub(crate) fn check(cluster: &Cluster, host: &Host, facts: &Facts, findings: &mu
         findings.refuse(host, format!("apt cannot use the repository {}: {why}", repository.url), help);
         return;
     }
-    let names: Vec<&str> =
-        sources.unavailable.iter().map(String::as_str).filter(|it| *it != LEGACY_TIME_ZONES).collect();
+    let names: Vec<&str> = sources.unavailable.iter().map(String::as_str).filter(|it| !OPTIONAL.contains(it)).collect();
     if names.is_empty() {
         return;
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use pgha_core::config::EXPORTER_PORT;
 use pgha_inventory::Role;
 use pgha_inventory::model::{Cluster, Host, REST_PORT};
 use pgha_inventory::platform::package;
@@ -9,11 +10,13 @@ use pgha_inventory::platform::package;
 use super::authentication::{self, client_ca, ldap};
 use super::installed_version::InstalledVersion;
 use super::names::{
-    AGENT_CERTIFICATE, AGENT_PEM, AGENT_UNIT, CA_FILE, CONFIG, GUARD_UNIT, PGHACTL, POSTGRES_CERTIFICATE, POSTGRES_PEM,
-    POSTGRES_UNIT, RUN, SECRETS, STATE, ZOOKEEPER_CA_FILE, ZOOKEEPER_CLIENT_CERTIFICATE, ZOOKEEPER_PEM,
+    AGENT_CERTIFICATE, AGENT_PEM, AGENT_UNIT, CA_FILE, CONFIG, EXPORTER_UNIT, GUARD_UNIT, PGHACTL,
+    POSTGRES_CERTIFICATE, POSTGRES_PEM, POSTGRES_UNIT, RUN, SECRETS, STATE, ZOOKEEPER_CA_FILE,
+    ZOOKEEPER_CLIENT_CERTIFICATE, ZOOKEEPER_PEM,
 };
 use super::{
-    directories, files, hooks, notices, packages, parameters, preflight, services, tls, upgrade_state, watchdog,
+    directories, exporter, files, hooks, notices, packages, parameters, preflight, services, tls, upgrade_state,
+    watchdog,
 };
 use crate::credentials::pki::{Authority, Subject};
 use crate::host::facts::{Facts, Probes};
@@ -42,6 +45,7 @@ const SERVICES: &[Service] = &[
         ..Service::new(POSTGRES_UNIT, Phase::Agents)
     },
     Service { in_status: |_, _| false, stop: StopOrder::First, ..Service::new(GUARD_UNIT, Phase::Services) },
+    Service { in_status: |_, _| false, ..Service::new(EXPORTER_UNIT, Phase::Services) },
 ];
 
 const CREDENTIAL_FILES: &[(Credential, &str)] = &[
@@ -86,6 +90,7 @@ impl Descriptor for Postgres {
         watchdog::add(context, steps);
         files::add(context, steps)?;
         hooks::add(context, steps)?;
+        exporter::add(context, steps)?;
         services::add(context, steps)
     }
 
@@ -123,6 +128,7 @@ impl Security for Postgres {
                 .allow(&[Role::Archive])
                 .allow_networks(&cluster.haproxy.stats_networks)
                 .allow_networks(&cluster.rest.allowlist),
+            Port::new(EXPORTER_PORT, EXPORTER_UNIT),
         ]
     }
 

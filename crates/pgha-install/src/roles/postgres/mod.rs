@@ -4,6 +4,7 @@ mod agent_config;
 pub(super) mod authentication;
 mod descriptor;
 mod directories;
+mod exporter;
 mod files;
 pub(crate) mod hba;
 mod hooks;

@@ -3,6 +3,7 @@
 use crate::credentials::pki::{AddressNames, Authority, CertificateKind, CommonName};
 
 pub(crate) const AGENT_UNIT: &str = "pgha-agent.service";
+pub(super) const EXPORTER_UNIT: &str = "pgha-exporter.service";
 pub(crate) const GUARD_UNIT: &str = "pgha-guard.service";
 /// Only the agent starts this unit.
 pub(crate) const POSTGRES_UNIT: &str = "pgha-postgres.service";

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use pgha_core::config::{REPLICATION_USER, REWIND_USER, SUPERUSER};
+use pgha_core::config::{EXPORTER_USER, REPLICATION_USER, REWIND_USER, SUPERUSER};
 
 use crate::problem::Problems;
 use crate::schema::Inventory;
@@ -29,8 +29,8 @@ pub(super) fn check(name: &str, span: Range<usize>, what: &str, is_reserved: boo
 /// The name of a role that the inventory creates.
 pub(super) fn check_role(name: &Spanned<String>, problems: &mut Problems) {
     let text = name.get_ref().as_str();
-    let is_reserved =
-        [SUPERUSER, REPLICATION_USER, REWIND_USER, "public", "none"].contains(&text) || text.starts_with("pg_");
+    let is_reserved = [SUPERUSER, REPLICATION_USER, REWIND_USER, EXPORTER_USER, "public", "none"].contains(&text)
+        || text.starts_with("pg_");
     check(text, name.span(), "role", is_reserved, problems);
 }
 

@@ -36,12 +36,12 @@ pub(crate) fn start(site: &Site<'_>) -> Result<String> {
     host.run(START)?;
     let prometheus = Prometheus::of(site)?;
     prometheus
-        .await_some("count(up == 1) == 4", Duration::from_secs(60))
+        .await_some("count(up == 1) == 7 and count(pg_up == 1) == 3", Duration::from_secs(60))
         .with_context(|| host.journal("lab-prometheus", 30).unwrap_or_default())?;
     let renamed = prometheus.query(r#"{exported_scope!=""} or {exported_name!=""}"#)?;
     ensure!(renamed.is_empty(), "the agents' labels were renamed: {renamed:?}");
     let version = &prometheus.get("status/buildinfo")?["version"];
-    Ok(format!("Prometheus {version} scrapes three agents and HAProxy"))
+    Ok(format!("Prometheus {version} scrapes three agents, their exporters and HAProxy"))
 }
 
 /// Also removes the copy of HAProxy's password.

@@ -66,8 +66,14 @@ pub(super) async fn keep(
 ) {
     while scope.wait_for(|scope| *scope != CheckScope::None).await.is_ok() {
         let is_upgraded = context.upgrade.stage().is_some_and(UpgradeStage::runs_new);
-        let mut checker =
-            RoleChecker { context, session: None, is_upgraded, verified: BTreeMap::new(), repaired: BTreeMap::new() };
+        let mut checker = RoleChecker {
+            context,
+            session: None,
+            is_upgraded,
+            has_monitoring: false,
+            verified: BTreeMap::new(),
+            repaired: BTreeMap::new(),
+        };
         loop {
             let CheckScope::Primary { is_crowded, serves_rewind } = *scope.borrow() else { break };
             let mut found = checker.check(is_crowded, serves_rewind).await;
@@ -96,6 +102,8 @@ struct RoleChecker<'a> {
     session: Option<Connection>,
     /// Each check since a major upgrade has found something that only the new version needs. It repairs one thing per role.
     is_upgraded: bool,
+    /// `monitoring.sql` has run since this member became the primary.
+    has_monitoring: bool,
     verified: BTreeMap<Role, Verified>,
     repaired: BTreeMap<Finding, Instant>,
 }
@@ -166,6 +174,14 @@ impl RoleChecker<'_> {
         if let Some(Repair { what, sql }) = catalog.reserved_connections(names, is_crowded, serves_rewind) {
             session.execute(&sql, DEADLINE).await?;
             tracing::info!(role = names.rewind_user, "{what}");
+        }
+        if !self.has_monitoring {
+            match session.execute(include_str!("monitoring.sql"), DEADLINE).await {
+                Ok(()) => {}
+                Err(error) if error.refusal().is_some() => tracing::warn!(%error, "cannot create the exporter's role"),
+                Err(error) => return Err(error),
+            }
+            self.has_monitoring = true;
         }
         Ok(found)
     }
