@@ -5,7 +5,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use jiff::{SignedDuration, Timestamp};
-use pgha_core::restore::{Cause, CopyState, Phase, Plan, Refusal, Request, Target, TestResult};
+use pgha_core::restore::{Cause, CopyState, DatabaseDrop, Phase, Plan, Refusal, Request, Target, TestResult};
 use tokio_postgres::{Client, NoTls};
 
 use super::SOON;
@@ -198,6 +198,77 @@ async fn a_copy_ends_before_what_no_rollback_undoes() {
     assert_eq!(in_database(&copy, "shop", "current_database()").await, "shop");
     assert_eq!(on_copy(&copy, ROWS).await, "1");
     remove(member);
+}
+
+fn find_drop(member: &MemberProcess, name: &str) -> Result<DatabaseDrop, Refusal> {
+    ask(member, "find-drop", &[format!("--database={name}")])
+}
+
+/// A copy for this database, from just before its last drop.
+async fn before_drop(member: &MemberProcess, name: &str) -> CopyState {
+    let target = Target::Lsn(find_drop(member, name).unwrap().lsn);
+    let request = Request { exclusive: true, database: Some(name.to_owned()), ..Request::to(target) };
+    let copy = ready_copy(member, &request).await;
+    assert_eq!((&copy.warnings, ask(member, "release-locks", &[])), (&vec![], Ok(false)));
+    copy
+}
+
+async fn execute(member: &MemberProcess, database: &str, statements: &str) {
+    member.connect_to(database).await.unwrap().batch_execute(statements).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dropped_database_is_found_and_restored_without_the_others() {
+    const NAME: &str = "-it's a=\"b\"";
+    const QUOTED: &str = r#""-it's a=""b""""#;
+    if !world::is_possible() {
+        return;
+    }
+    let (mut world, repository, primary, standbys) = repository::cluster(&["one", "two"]).await;
+    let member = world.member(&primary);
+    let client = member.connect().await.unwrap();
+    for (name, quoted) in [(NAME, QUOTED), ("other", "other")] {
+        client.batch_execute(&format!("CREATE DATABASE {quoted}")).await.unwrap();
+        execute(member, name, "CREATE TABLE t AS SELECT 1 AS n").await;
+    }
+    let client = archive_a_row_after_failover(&mut world, &repository, &primary, &standbys[0]).await;
+    let member = world.member(&standbys[0]);
+    let run = async |statements: &[&str]| {
+        for statement in statements {
+            client.batch_execute(statement).await.unwrap();
+        }
+    };
+    let (mistake, checkpoint) = (format!("DROP DATABASE {QUOTED} WITH (FORCE)"), "TABLE pg_database; CHECKPOINT");
+    execute(member, NAME, "INSERT INTO t VALUES (2)").await;
+    let prepared = "BEGIN; INSERT INTO t VALUES (7); PREPARE TRANSACTION 'open'";
+    execute(member, "other", prepared).await;
+    let before = now(&client).await;
+    // After a checkpoint, the name is only in a page image.
+    run(&["SET wal_compression = lz4", checkpoint, &mistake]).await;
+    let (found, after) = (find_drop(member, NAME).unwrap(), now(&client).await);
+    assert!(found.time.is_some_and(|time| before < time && time < after), "{found:?}");
+    execute(member, "other", "COMMIT PREPARED 'open'").await;
+    // The image of the later drop still has the row of the first.
+    let clone = format!("CREATE DATABASE {QUOTED} TEMPLATE other STRATEGY file_copy");
+    run(&[&clone, "CREATE DATABASE late", "SET wal_compression = off", checkpoint, "DROP DATABASE late"]).await;
+    assert_eq!(find_drop(member, NAME), Ok(found));
+    assert!(find_drop(member, "late").unwrap().lsn > found.lsn);
+    assert_eq!(find_drop(member, "other").unwrap_err().cause, Cause::NotFound);
+
+    let copy = before_drop(member, NAME).await;
+    assert_eq!(in_database(&copy, NAME, ROWS).await, "1,2");
+    let other = on_copy(&copy, "SELECT oid FROM pg_database WHERE datname = 'other'").await;
+    let map = fs::read(copy.plan.directory.join(format!("base/{other}/pg_filenode.map"))).unwrap();
+    assert!(map.iter().all(|byte| *byte == 0), "the other database is restored too");
+    remove(member);
+
+    // The backup has another database of this name, and none of the next.
+    run(&[&mistake, "CREATE DATABASE late TEMPLATE other STRATEGY file_copy"]).await;
+    run(&["ALTER DATABASE late CONNECTION LIMIT 5", "DROP DATABASE late"]).await;
+    for name in [NAME, "late"] {
+        assert_eq!(in_database(&before_drop(member, name).await, name, ROWS).await, "1,7");
+        remove(member);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

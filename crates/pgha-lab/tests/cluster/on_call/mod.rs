@@ -2,6 +2,7 @@
 //!
 //! It has no host lb1, so a section gets it from [`scene::cluster`]. Each leaves it as it found it.
 
+mod dropped_database;
 mod git;
 
 use pgha_lab::cluster::DATABASES;
@@ -16,6 +17,7 @@ pub(crate) fn group() -> Group {
         // One line for each section.
         Section::new("secrets", crate::install::secrets),
         Section::new("fresh-clone", git::fresh_clone),
+        Section::new("dropped-database", dropped_database::restore_alone),
     ];
     let sections = sections.map(|section| section.after(INSTALL).undone_by(scene::repair));
     Group::new([Section::new(INSTALL, scene::install)].into_iter().chain(sections).collect()).on_hosts(&DATABASES)

@@ -16,7 +16,7 @@ use crate::site::{Said, Site};
 pub(super) const TAKE_OVER: &str = "make the copy the primary";
 
 /// One run with `--yes --json`.
-pub(super) struct Run {
+pub(crate) struct Run {
     /// `None` if it was killed.
     code: Option<i32>,
     /// Each event with the time since the start of the process.
@@ -25,7 +25,7 @@ pub(super) struct Run {
 
 impl Run {
     /// Fails unless the run has ended with this exit status.
-    pub(super) fn ended_with(self, code: i32) -> Result<Self> {
+    pub(crate) fn ended_with(self, code: i32) -> Result<Self> {
         ensure!(self.code == Some(code), "exit status {:?} instead of {code}:\n{}", self.code, self.log());
         Ok(self)
     }
@@ -48,7 +48,7 @@ impl Run {
     }
 
     /// When each step ended, from the start of the process.
-    pub(super) fn steps(&self) -> String {
+    pub(crate) fn steps(&self) -> String {
         let done = self.events.iter().filter(|(_, event)| event["event"] == "step_done");
         done.map(|(at, event)| format!("{} {:.1} s", event["step"], at.as_secs_f64())).collect::<Vec<_>>().join(", ")
     }
@@ -60,7 +60,7 @@ impl Run {
 }
 
 /// Runs to the end, whatever the exit status.
-pub(super) fn restore(site: &Site<'_>, options: &[&str]) -> Result<Run> {
+pub(crate) fn restore(site: &Site<'_>, options: &[&str]) -> Result<Run> {
     run(site, options, |_| false)
 }
 
@@ -73,14 +73,14 @@ pub(super) fn watch(site: &Site<'_>, options: &[&str], on_event: impl Fn(&Value)
 }
 
 /// Kills the installer at the first event that `is_last` accepts.
-pub(super) fn kill_at(site: &Site<'_>, options: &[&str], is_last: impl Fn(&Value) -> bool) -> Result<Run> {
+pub(crate) fn kill_at(site: &Site<'_>, options: &[&str], is_last: impl Fn(&Value) -> bool) -> Result<Run> {
     let run = run(site, options, is_last)?;
     ensure!(run.code.is_none(), "the installer exited before it could be killed:\n{}", run.log());
     Ok(run)
 }
 
 /// Runs without `--yes` and without a terminal, and checks the exit status and the plain output.
-pub(super) fn expect(site: &Site<'_>, options: &[&str], code: i32, texts: &[&str]) -> Result<String> {
+pub(crate) fn expect(site: &Site<'_>, options: &[&str], code: i32, texts: &[&str]) -> Result<String> {
     let inventory = site.inventory().display().to_string();
     let said = site.install(Path::new("restore"), &[&[inventory.as_str()][..], options].concat())?;
     check(&said, code, texts).with_context(|| format!("restore {}", options.join(" ")))?;

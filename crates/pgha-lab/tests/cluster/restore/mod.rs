@@ -2,7 +2,7 @@
 
 pub(crate) mod bad_requests;
 mod data;
-mod installer;
+pub(crate) mod installer;
 pub(crate) mod interrupted;
 pub(crate) mod large;
 pub(crate) mod point_in_time;
