@@ -82,22 +82,53 @@ pub(crate) fn set_frozen(group: &str, frozen: bool) -> Result<()> {
 
 /// Removes the group and those below it; its processes must be gone.
 pub(crate) fn remove(group: &str) -> Result<()> {
-    remove_tree(&cpu_directory(group))?;
+    ["blkio", "cpu", "memory"].iter().try_for_each(|controller| remove_tree(&v1_directory(controller, group)))?;
     directories(group)?.iter().try_for_each(|dir| remove_tree(dir))
 }
 
-/// Where a hybrid machine has the `cpu` controller, out of the reach of a host's systemd.
-fn cpu_directory(group: &str) -> PathBuf {
-    Path::new(MOUNT).join("cpu").join(group.trim_start_matches('/'))
+/// Where a hybrid machine has a controller, out of the reach of a host's systemd.
+fn v1_directory(controller: &str, group: &str) -> PathBuf {
+    Path::new(MOUNT).join(controller).join(group.trim_start_matches('/'))
 }
 
 /// Gives these processes and their future children the CPU share of one process, unless the hosts have the controller themselves.
 pub(crate) fn share_cpu(group: &str, pids: &[i32]) -> Result<()> {
-    if !cpu_directory("/").join("cpu.shares").exists() {
+    if !v1_directory("cpu", "/").join("cpu.shares").exists() {
         return Ok(());
     }
-    let dir = cpu_directory(group);
-    fs::create_dir_all(&dir).map_err(Error::io("creating control group", &dir))?;
+    join(&v1_directory("cpu", group), pids)
+}
+
+/// What a host may use.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Limits {
+    /// In addition to the memory that it has already.
+    pub(crate) cache_bytes: u64,
+    pub(crate) reads_per_second: u64,
+    pub(crate) read_bytes_per_second: u64,
+}
+
+/// Limits a group with these processes until it is removed. `device` is the `MAJOR:MINOR` of its disk.
+pub(crate) fn limit(group: &str, pids: &[i32], device: &str, limits: Limits) -> Result<()> {
+    let Limits { cache_bytes, reads_per_second: reads, read_bytes_per_second: bytes } = limits;
+    let write = |file: PathBuf, value: String| fs::write(&file, value).map_err(Error::io("writing", &file));
+    if let [unified] = &directories(group)?[..] {
+        let current = unified.join("memory.current");
+        let used = fs::read_to_string(&current).map_err(Error::io("reading", &current))?;
+        write(unified.join("memory.max"), (used.trim().parse::<u64>().unwrap_or_default() + cache_bytes).to_string())?;
+        return write(unified.join("io.max"), format!("{device} riops={reads} rbps={bytes}"));
+    }
+    let [blkio, memory] = ["blkio", "memory"].map(|controller| v1_directory(controller, group));
+    join(&blkio, pids)?;
+    // Pages stay charged to the previous group.
+    join(&memory, pids)?;
+    write(blkio.join("blkio.throttle.read_iops_device"), format!("{device} {reads}"))?;
+    write(blkio.join("blkio.throttle.read_bps_device"), format!("{device} {bytes}"))?;
+    write(memory.join("memory.limit_in_bytes"), cache_bytes.to_string())
+}
+
+fn join(dir: &Path, pids: &[i32]) -> Result<()> {
+    fs::create_dir_all(dir).map_err(Error::io("creating control group", dir))?;
     let file = dir.join("cgroup.procs");
     pids.iter().try_for_each(|pid| match fs::write(&file, pid.to_string()) {
         Err(error) if error.raw_os_error() == Some(nix::libc::ESRCH) => Ok(()),

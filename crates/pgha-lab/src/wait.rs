@@ -11,7 +11,7 @@ use crate::error::{Error, Result};
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Waits until `look` finds what it looks for; otherwise tells what it saw last. Its error ends the wait.
-pub fn until<T>(what: &str, limit: Duration, look: impl Fn() -> Result<Result<T, String>>) -> Result<T> {
+pub fn until<T>(what: &str, limit: Duration, mut look: impl FnMut() -> Result<Result<T, String>>) -> Result<T> {
     let started = Instant::now();
     loop {
         match look()? {

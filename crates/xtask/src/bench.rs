@@ -9,7 +9,7 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, ValueEnum};
 use pgha_lab::{
     Lab,
-    bench::{self, Application, Entry, Report, Rest, SUBJECTS, Side, Subject, Throughput},
+    bench::{self, Application, Entry, Report, Rest, SUBJECTS, Side, Subject, Throughput, WarmUp},
     cluster::{Cluster, DATABASES},
     disturbances::Trial,
     faults::{CONVERGED, PGHA, Software},
@@ -27,6 +27,7 @@ enum Table {
     Faults,
     Disturbances,
     Throughput,
+    WarmUp,
 }
 
 /// A column of the comparison with Patroni.
@@ -40,7 +41,7 @@ enum Column {
 /// What to measure, and where to write the report.
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Measure only these comma-separated tables; throughput needs --baseline [default: those that --only and
+    /// Measure only these comma-separated tables; throughput needs --baseline, and warm-up runs alone [default: those that --only and
     /// --disturbances select from, or faults and disturbances]
     #[arg(long, value_delimiter = ',', requires_if("throughput", "baseline"))]
     table: Vec<Table>,
@@ -105,6 +106,11 @@ fn word(option: &str, value: &impl ValueEnum) -> Option<String> {
 /// Builds as the calling user, and runs the lab as root.
 pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     let subjects = chosen(&options.only)?;
+    let is_warm_up = options.has_table(Table::WarmUp);
+    ensure!(
+        !is_warm_up || options.table.len() == 1,
+        "warm-up slows the hosts down, so measure it without other tables"
+    );
     let baseline = options.baseline.as_deref().map(baseline).transpose()?;
     let with_patroni = baseline.is_none() && options.baseline_debian.is_none();
     ensure!(
@@ -114,7 +120,11 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     pgha_lab::requirements::check_system()?;
     let directory = options.place.directory("bench")?;
     let programs = options.programs.ready()?;
-    packages::ensure(&[if options.has_table(Table::Throughput) { load::PACKAGE } else { "postgresql-client-15" }])?;
+    packages::ensure(&[if is_warm_up || options.has_table(Table::Throughput) {
+        load::PACKAGE
+    } else {
+        "postgresql-client-15"
+    }])?;
     // Root reuses the calling user's installation of Patroni, or retries and reports why it fails.
     let other = if with_patroni {
         Other::Patroni((!options.profiles().is_empty()).then(|| peer(&directory)))
@@ -238,11 +248,14 @@ impl Bench<'_> {
     /// Measures pgha on new hosts, and returns what Patroni's cluster copies from it. Both builds get this one's inventory.
     fn ours(&self, report: &mut Report, name: &'static str, programs: &Path) -> Result<(Model, Application)> {
         println!("\ninstalling {name}");
-        let lab = Lab::up(&DATABASES)?;
+        let lab = self.hosts()?;
         let quickstart = Quickstart::of(&lab)?;
         quickstart.init(self.programs, &["--virtual-ip", &VIRTUAL_IP.to_string()])?;
         if self.subjects.iter().any(|subject| subject.connections > 0) {
             quickstart.add_to_postgres(&format!("parameters.max_connections = {}", crowd::MAX_CONNECTIONS))?;
+        }
+        if self.options.has_table(Table::WarmUp) {
+            quickstart.add_to_postgres(WarmUp::PARAMETERS)?;
         }
         quickstart.install(programs)?;
         let cluster = quickstart.cluster((VIRTUAL_IP, WRITE_PORT).into())?;
@@ -266,7 +279,7 @@ impl Bench<'_> {
     fn theirs(&self, report: &mut Report, programs: &Programs, model: &Model, application: &Application) -> Result<()> {
         for profile in self.options.profiles() {
             println!("\ninstalling Patroni {}", Programs::version());
-            let lab = Lab::up(&DATABASES)?;
+            let lab = self.hosts()?;
             let cluster = install_patroni(&lab, programs, model, profile).context("Patroni could not be installed")?;
             let application = &admit(&cluster, application)?;
             self.side(
@@ -279,6 +292,14 @@ impl Bench<'_> {
         Ok(())
     }
 
+    fn hosts(&self) -> Result<Lab> {
+        let lab = Lab::up(&DATABASES)?;
+        if self.options.has_table(Table::WarmUp) {
+            WarmUp::fit_disks(&lab)?;
+        }
+        Ok(lab)
+    }
+
     /// Measures one side. Fails only if the cluster cannot be restored after a failed trial.
     fn side(&self, report: &mut Report, measured: &Measured<'_>, times: u32) -> Result<()> {
         report.sides.push(Side::new(measured.name));
@@ -288,6 +309,10 @@ impl Bench<'_> {
         }
         if self.options.has_table(Table::Disturbances) {
             self.disturbances(report, measured)?;
+        }
+        if self.options.has_table(Table::WarmUp) {
+            report.warm_up.push((measured.name, WarmUp::measure(measured.cluster, measured.software)?));
+            report::write(self.directory, report.markdown(), report)?;
         }
         Ok(())
     }

@@ -8,6 +8,7 @@ mod report;
 mod subject;
 mod throughput;
 mod usage;
+mod warm_up;
 
 pub(crate) use self::limits::COMPLETE;
 pub use self::{
@@ -18,4 +19,5 @@ pub use self::{
     subject::{SUBJECTS, Subject, measure, repair},
     throughput::Throughput,
     usage::{Rest, Usage},
+    warm_up::WarmUp,
 };

@@ -8,6 +8,7 @@ use super::{
     subject::{CROWDS, SUBJECTS, Subject},
     throughput::Throughput,
     usage::{Rest, Usage},
+    warm_up::WarmUp,
 };
 use crate::disturbances;
 
@@ -72,6 +73,8 @@ pub struct Report {
     pub sides: Vec<Side>,
     /// Measured only against a baseline.
     pub throughput: Option<Throughput>,
+    /// The time until full throughput, by the side's name.
+    pub warm_up: Vec<(&'static str, WarmUp)>,
     /// Why a side, or part of it, is missing.
     pub missing: Vec<String>,
 }
@@ -90,6 +93,7 @@ impl Report {
         let sides: Vec<_> = self.sides.iter().map(|side| (side.name, &side.disturbances[..])).collect();
         text += &disturbance_table(&sides);
         text.extend(self.throughput.as_ref().map(Throughput::markdown));
+        text += &WarmUp::markdown(&self.warm_up);
         self.resources(&mut text);
         text
     }
@@ -218,8 +222,8 @@ mod tests {
         let error = crate::Error::State("it\nfailed".to_owned());
         other.entries.push(Entry::new(&SUBJECTS[0], Err(error)));
         let missing = vec!["Nothing came.".to_owned()];
-        let text =
-            Report { peer: Some("4"), sides: vec![side("pgha", 0.0, 0), other], missing, throughput: None }.markdown();
+        let text = Report { peer: Some("4"), sides: vec![side("pgha", 0.0, 0), other], missing, ..Report::default() }
+            .markdown();
         assert!(text.contains("| planned switchover | 0.00 | – | – | 0, – |\n"), "{text}");
         assert!(text.contains("Nothing came.") && text.contains("Patroni, planned switchover: it failed"), "{text}");
     }

@@ -51,23 +51,30 @@ impl Throughput {
 
     /// A paragraph and a table.
     pub(super) fn markdown(&self) -> String {
-        let rate = |side: usize| median(self.0.iter().map(|pair| pair[side])).unwrap_or_default();
-        let mut changes: Vec<_> = self.0.iter().map(|[baseline, current]| (current / baseline - 1.0) * 100.0).collect();
-        changes.sort_by(f64::total_cmp);
-        // The number of pairs below the true median is binomial: twice its standard deviation is the root of their count.
-        let rank = (changes.len() / 2).saturating_sub(changes.len().isqrt());
-        let [low, high] = [changes.get(rank), changes.iter().nth_back(rank)].map(|it| it.unwrap_or(&0.0));
         format!(
             "\nCommits per second of {CLIENTS} pgbench clients that insert single rows through HAProxy: medians of {} \
-             alternating pairs of runs of {SECONDS} s.\n\n\
-             | baseline | pgha | change per pair | its 95% confidence interval |\n|---:|---:|---:|---:|\n\
-             | {:.0} | {:.0} | {:+.1}% | {low:+.1}% to {high:+.1}% |\n",
+             alternating pairs of runs of {SECONDS} s.\n\n{}",
             self.0.len(),
-            rate(0),
-            rate(1),
-            median(changes.iter().copied()).unwrap_or_default(),
+            table(["baseline", "pgha"], &self.0),
         )
     }
+}
+
+/// The median rates of pairs of runs, and the change from the first run of a pair to the second.
+pub(super) fn table([first, second]: [&str; 2], pairs: &[[f64; 2]]) -> String {
+    let rate = |side: usize| median(pairs.iter().map(|pair| pair[side])).unwrap_or_default();
+    let mut changes: Vec<_> = pairs.iter().map(|[before, after]| (after / before - 1.0) * 100.0).collect();
+    changes.sort_by(f64::total_cmp);
+    // The number of pairs below the true median is binomial: twice its standard deviation is the root of their count.
+    let rank = (changes.len() / 2).saturating_sub(changes.len().isqrt());
+    let [low, high] = [changes.get(rank), changes.iter().nth_back(rank)].map(|it| it.unwrap_or(&0.0));
+    format!(
+        "| {first} | {second} | change per pair | its 95% confidence interval |\n|---:|---:|---:|---:|\n\
+         | {:.0} | {:.0} | {:+.1}% | {low:+.1}% to {high:+.1}% |\n",
+        rate(0),
+        rate(1),
+        median(changes.iter().copied()).unwrap_or_default(),
+    )
 }
 
 /// Returns the application's login on the first host's write port.

@@ -128,8 +128,12 @@ pub(crate) fn commit_rate(server: &Server, script: &Path, clients: u32, seconds:
     let mut run =
         pgbench(server, &["--no-vacuum", "--protocol=prepared", &file, &clients, &format!("--time={seconds}")]);
     let told = netns::within(|| command::run(&mut run))??;
-    let rate = told.lines().find_map(|line| line.strip_prefix("tps = ")?.split(' ').next()?.parse().ok());
-    rate.ok_or_else(|| Error::State(format!("pgbench reported no rate:\n{told}")))
+    rate(&told).ok_or_else(|| Error::State(format!("pgbench reported no rate:\n{told}")))
+}
+
+/// The transactions per second in pgbench's report.
+pub(crate) fn rate(told: &str) -> Option<f64> {
+    told.lines().find_map(|line| line.strip_prefix("tps = ")?.split(' ').next()?.parse().ok())
 }
 
 /// The number of transactions in pgbench's report.

@@ -61,7 +61,12 @@ fn comparison(pgha: Vec<bench::Entry>, patroni: Vec<bench::Entry>) -> bench::Rep
         },
         Side { name: Profile::Defaults.name(), entries: patroni, disturbances: vec![], rest: None },
     ];
-    bench::Report { peer: Some("4.1"), sides, missing: vec!["the run ended early".to_owned()], throughput: None }
+    bench::Report {
+        peer: Some("4.1"),
+        sides,
+        missing: vec!["the run ended early".to_owned()],
+        ..bench::Report::default()
+    }
 }
 
 #[test]
