@@ -14,6 +14,7 @@ use crate::dcs::RequestLog;
 use crate::fencing::failsafe_promise::Promises;
 use crate::fitness::local::LocalChecks;
 use crate::hooks::link::HookLink;
+use crate::prewarm::state::Prewarm;
 use crate::state::balancers::Balancers;
 use crate::state::disturbances::DisturbanceStore;
 use crate::state::measurements::Measurements;
@@ -39,6 +40,7 @@ pub(crate) struct Context {
     pub(crate) measurements: Arc<Measurements>,
     /// The HA loop sets it, because it opens the ZooKeeper session.
     pub(crate) requests: OnceLock<RequestLog>,
+    pub(crate) prewarm: Prewarm,
     pub(crate) restore_test: NewestRestoreTest,
     pub(crate) staleness: Mutex<StalenessTracker>,
     consumers: Mutex<Consumers>,
@@ -63,6 +65,7 @@ impl Context {
             hooks: Arc::default(),
             measurements: Arc::default(),
             requests: OnceLock::new(),
+            prewarm: Prewarm::default(),
             restore_test: NewestRestoreTest::default(),
             staleness: Mutex::default(),
             consumers: Mutex::default(),

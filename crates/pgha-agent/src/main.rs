@@ -12,6 +12,7 @@
 //!  superseded      keeps a superseded host down
 //!  context         what all of the above share
 //!  state           what monitors record for the loop and the REST API
+//!  prewarm         reads the primary's hot blocks into a standby's page cache
 //!  fitness         tries the preconditions of a start and a promotion
 //!  hooks           the operator's hooks
 //!  fencing         the lease file, the watchdog and the failsafe promise
@@ -32,6 +33,7 @@ mod journal;
 mod monitors;
 mod packet_loss;
 mod pooler;
+mod prewarm;
 #[cfg(test)]
 mod released;
 mod rest;

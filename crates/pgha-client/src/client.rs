@@ -280,6 +280,16 @@ impl Client {
         self.download(Method::POST, "/pgha/upgrade/files", usize::MAX, sink).await
     }
 
+    /// `POST /pgha/hot-blocks`: writes the list of the primary's shared buffers to `sink`, in the same way.
+    pub async fn hot_blocks(&self, sink: &mut impl std::io::Write) -> Result<(), ClientError> {
+        self.download(Method::POST, "/pgha/hot-blocks", FILE_LIMIT, sink).await
+    }
+
+    /// `POST /pgha/prewarm`: the standby reads those blocks at full speed. Repeat it while the status is 202.
+    pub async fn prewarm(&self) -> Result<Answer, ClientError> {
+        self.post("/pgha/prewarm", Vec::new(), self.deadlines.read).await
+    }
+
     async fn download(
         &self,
         method: Method,

@@ -16,6 +16,7 @@ mod pooler_defaults;
 mod pooler_sizes;
 mod poolers;
 mod ports;
+mod prewarm;
 pub(crate) mod readiness;
 pub(crate) mod registry;
 pub(crate) mod replication;

@@ -23,6 +23,7 @@ use super::pooler_defaults::DefaultsWatch;
 use super::pooler_sizes::SizeWatch;
 use super::poolers::PoolerWatch;
 use super::ports::PortWatch;
+use super::prewarm;
 use super::readiness::Readiness;
 use super::replication::LogWatcher;
 use super::restore_tests::RestoreTests;
@@ -68,6 +69,7 @@ impl Monitors {
     pub(crate) fn start(context: &Arc<Context>) -> io::Result<Self> {
         context.fitness.clone().start(context.config.clone())?;
         context.hooks.clone().start(&context.file, &context.config.run_dir)?;
+        prewarm::start(context)?;
         Ok(Self {
             archive_backlog: None,
             archive_wait: ArchiveWait::new(),
@@ -126,6 +128,7 @@ impl Monitors {
         self.pooler_defaults.poll(context, observation, has_lease);
         self.pooler_sizes.poll(context, has_lease);
         found.extend(self.poolers.poll(context, observation, has_lease));
+        prewarm::poll(context, observation, documents, config, has_lease);
         found.extend(self.restore_tests.poll(context, observation, documents));
         found.extend(self.slot_consumers.poll(context, observation, heartbeat, config));
         found.extend(self.standby_site.poll(observation, documents));

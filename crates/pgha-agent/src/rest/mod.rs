@@ -28,6 +28,7 @@ mod page;
 mod peer_identity;
 mod pgha_status;
 mod pooler;
+mod prewarm;
 #[cfg(test)]
 mod released;
 mod requests;

@@ -7,8 +7,8 @@ use axum::{Router, middleware};
 use super::api::Api;
 use super::{
     access, activity, adoption, audit, backup_offers, backup_request, backups, body_limit, configuration,
-    continue_alone, documents, failsafe, forward, health, lost_hosts, page, pooler, restart, restore, restore_point,
-    site, source, switchover, unlogged, upgrade, upgrade_files, wal, witness,
+    continue_alone, documents, failsafe, forward, health, lost_hosts, page, pooler, prewarm, restart, restore,
+    restore_point, site, source, switchover, unlogged, upgrade, upgrade_files, wal, witness,
 };
 
 /// All routes except the health checks.
@@ -51,6 +51,8 @@ pub(super) fn router(api: Api) -> Router {
         ("/witness", post(witness::witness)),
         ("/pgha/backup", post(backup_request::request)),
         ("/pgha/continue-alone", post(continue_alone::continue_alone)),
+        ("/pgha/hot-blocks", post(prewarm::hot_blocks)),
+        ("/pgha/prewarm", post(prewarm::hurry)),
         ("/pgha/pooler/reconnect", post(pooler::reconnect)),
         ("/pgha/requests", post(audit::note)),
         ("/pgha/restore-point", post(restore_point::create)),

@@ -15,6 +15,7 @@ use pgha_member::decode::Documents;
 use pgha_member::member::Stopping;
 
 use super::api::{Answer, Api, Now, Refusal};
+use super::prewarm::await_successors;
 use super::requests::write;
 use super::timeout::unless_stalled;
 use crate::ha_loop::StatusSnapshot;
@@ -53,6 +54,10 @@ async fn change(api: &Api, published: &StatusSnapshot, body: &[u8], planned: boo
         return Err(Refusal::unusable("Cannot schedule switchover in the past"));
     }
     possible(published, &asked, planned).map_err(|why| Refusal(StatusCode::PRECONDITION_FAILED, why))?;
+    if planned && !asked.force && scheduled_at.is_none() {
+        // The request names the present leader and version, so it is void if either changes meanwhile.
+        await_successors(api, &published.documents, asked.candidate.as_ref()).await;
+    }
     let request = FailoverRequest {
         leader: planned.then(|| leader.clone()).flatten(),
         member: asked.candidate.clone(),

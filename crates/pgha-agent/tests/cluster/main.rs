@@ -35,6 +35,7 @@ mod operations;
 mod place;
 mod pooled_sessions;
 mod pooler;
+mod prewarm;
 mod quarantine;
 mod readers;
 mod readiness;

@@ -50,6 +50,7 @@ pub(super) const AGENT_TESTS: &[&str] = &[
     "operations::a_reload_takes_up_agent_toml",
     "pooled_sessions::an_open_client_cannot_write_to_a_cluster_that_was_made_read_only",
     "pooler::a_switchover_causes_no_error",
+    "prewarm::the_successor_has_the_working_set_and_no_more",
     "quarantine::each_directory_is_analyzed_or_reported",
     "readers::a_standby_gets_readers_only_within_the_lag_bound",
     "readiness::the_primary_repairs_the_roles_that_members_need",

@@ -14,7 +14,7 @@ use pgha_lab::release::Debian;
 use crate::{packages, shell};
 
 /// For the tests that run real servers, and scripts for hosts, on this machine.
-const SERVERS: [&str; 16] = [
+const SERVERS: [&str; 17] = [
     "age",
     "curl",
     "default-jre-headless",
@@ -30,6 +30,7 @@ const SERVERS: [&str; 16] = [
     "postgresql-plperl-15",
     "postgresql-plpython3-15",
     "prometheus",
+    "util-linux-extra",
     "zookeeper",
 ];
 

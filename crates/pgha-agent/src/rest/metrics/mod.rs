@@ -6,6 +6,7 @@ mod disturbances;
 mod exposition;
 mod host;
 mod member;
+mod prewarm;
 mod replication;
 mod site;
 mod slots;
@@ -20,6 +21,7 @@ pub(super) fn render(context: &Context, published: &StatusSnapshot) -> String {
     let mut out = Exposition::new(&context.config);
     member::render(&mut out, context, published);
     replication::render(&mut out, context, published);
+    prewarm::render(&mut out, context);
     site::render(&mut out, published);
     host::render(&mut out, context, published);
     zookeeper::render(&mut out, published);
