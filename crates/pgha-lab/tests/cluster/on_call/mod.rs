@@ -4,6 +4,7 @@
 
 mod dropped_database;
 mod git;
+mod top;
 
 use pgha_lab::cluster::DATABASES;
 
@@ -14,7 +15,8 @@ const INSTALL: &str = "install";
 
 pub(crate) fn group() -> Group {
     let sections = [
-        // One line for each section.
+        Section::new("top", top::blocked_pooled_client),
+        Section::new("exporter", top::exporter),
         Section::new("secrets", crate::install::secrets),
         Section::new("fresh-clone", git::fresh_clone),
         Section::new("dropped-database", dropped_database::restore_alone),
