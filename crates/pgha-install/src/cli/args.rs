@@ -11,15 +11,17 @@ use crate::operations::adopt::args::AdoptArgs;
 use crate::operations::drill::args::DrillArgs;
 use crate::operations::hosts::args::{DestroyArgs, RebootArgs, RemoveArgs, ReplaceArgs, RestartArgs};
 use crate::operations::init::args::InitArgs;
+use crate::operations::logs::args::LogsArgs;
 use crate::operations::major::args::MajorArgs;
 use crate::operations::monitoring::args::MonitoringArgs;
 use crate::operations::packages::args::PackagesArgs;
 use crate::operations::reclaim::args::ReclaimArgs;
 use crate::operations::recover::args::RecoverArgs;
+use crate::operations::report::args::ReportArgs;
 use crate::operations::restore::args::RestoreArgs;
 use crate::operations::rotate::args::RotateArgs;
 use crate::operations::site::args::SiteVerb;
-use crate::operations::{adopt, init, major, monitoring, packages, reclaim, recover, site};
+use crate::operations::{adopt, init, logs, major, monitoring, packages, reclaim, recover, report, site};
 
 const AFTER_HELP: &str = "\
 WHAT IT DOES
@@ -34,6 +36,7 @@ FILES
   STEM.log            events of every run, one JSON object per line
   STEM.figures.json   the latest measurements of `check`
   STEM.drill.html     the report of the latest `drill`; also as .json
+  STEM.report.tar.gz  the archive of the latest `report`
   STEM.pki/           the cluster CAs and the hosts' certificates
   STEM.recipients     public keys of age or SSH that you list here get
   STEM.secrets.age    an encrypted copy of the secrets and the PKI, for git
@@ -58,6 +61,7 @@ EXAMPLES
   pgha-install inventory.toml                    install or update the cluster
   pgha-install status inventory.toml             show the state of the hosts
   pgha-install ctl inventory.toml why            run pghactl on a member
+  pgha-install logs inventory.toml               show the last hour of all hosts
   pgha-install inventory.toml --plan             show what would change
   pgha-install inventory.toml --plan --check     the same for scripts
   pgha-install replace inventory.toml db1 db4    replace a failed host
@@ -185,6 +189,12 @@ pub(crate) enum Verb {
         #[arg(value_name = "COMMAND", required = true, trailing_var_arg = true)]
         command: Vec<String>,
     },
+    /// Show the logs of all hosts and services as one timeline
+    #[command(after_help = logs::args::HELP)]
+    Logs(LogsArgs),
+    /// Collect what a bug report needs into one archive, without secrets
+    #[command(after_help = report::args::HELP)]
+    Report(ReportArgs),
     /// Restart services one host at a time; the primary goes last, after a switchover
     Restart(RestartArgs),
     /// Reboot hosts one at a time; the primary goes last, after a switchover
@@ -251,6 +261,8 @@ impl Cli {
                     | Verb::Status { inventory }
                     | Verb::Validate { inventory }
                     | Verb::Ctl { inventory, .. }
+                    | Verb::Logs(LogsArgs { inventory, .. })
+                    | Verb::Report(ReportArgs { inventory, .. })
                     | Verb::Restart(RestartArgs { inventory, .. })
                     | Verb::Reboot(RebootArgs { inventory, .. })
                     | Verb::Upgrade { inventory, .. }
@@ -292,11 +304,17 @@ impl Cli {
     pub(crate) fn verb_name(&self) -> &'static str {
         match &self.verb {
             None => "apply",
-            Some(Verb::Init(_) | Verb::Schema | Verb::Generate(_) | Verb::Validate { .. } | Verb::Ctl { .. }) => {
-                "local"
-            }
+            Some(
+                Verb::Init(_)
+                | Verb::Schema
+                | Verb::Generate(_)
+                | Verb::Validate { .. }
+                | Verb::Ctl { .. }
+                | Verb::Logs(_),
+            ) => "local",
             Some(Verb::Check { .. }) => "check",
             Some(Verb::Status { .. }) => "status",
+            Some(Verb::Report(_)) => "report",
             Some(Verb::Restart(_)) => "restart",
             Some(Verb::Reboot(_)) => "reboot",
             Some(Verb::Upgrade { major, .. }) => major.request().map_or("upgrade", |it| it.goal.verb()),

@@ -21,8 +21,8 @@ use crate::operations::hosts::args::{DestroyArgs, RebootArgs, RemoveArgs, Replac
 use crate::operations::rotate::args::RotateArgs;
 use crate::operations::site::args::SiteVerb;
 use crate::operations::{
-    adopt, check, ctl, drill, hosts, init, install, major, monitoring, packages, reclaim, recover, restore, rotate,
-    schema, site, status, validate,
+    adopt, check, ctl, drill, hosts, init, install, logs, major, monitoring, packages, reclaim, recover, report,
+    restore, rotate, schema, site, status, validate,
 };
 
 /// Runs `pgha-install` with the arguments of the process. `version` is what `--version` prints.
@@ -40,9 +40,12 @@ pub fn main(version: &'static str) -> ExitCode {
         }
     };
     let status = runtime.block_on(async {
-        // `ctl` has no steps to finish, so Ctrl-C ends it at once.
-        let interrupt =
-            if matches!(cli.verb, Some(Verb::Ctl { .. })) { Interrupt::default() } else { interrupt::listen() };
+        // These have no steps to finish, so Ctrl-C ends them at once.
+        let interrupt = if matches!(cli.verb, Some(Verb::Ctl { .. } | Verb::Logs(_))) {
+            Interrupt::default()
+        } else {
+            interrupt::listen()
+        };
         let context = Context::new(options(&cli), prompt::TERMINAL, interrupt);
         let fail = |error| {
             context.report(&error);
@@ -53,7 +56,8 @@ pub fn main(version: &'static str) -> ExitCode {
         if let Err(error) = synchronize() {
             return fail(error);
         }
-        let status = Box::pin(dispatch(&context, &cli)).await.map_or_else(fail, |it| ExitStatus::of(it, cli.check));
+        let status =
+            Box::pin(dispatch(&context, &cli, version)).await.map_or_else(fail, |it| ExitStatus::of(it, cli.check));
         // A failed run may have generated secrets too.
         if context.options.read_only { status } else { synchronize().map_or_else(fail, |()| status) }
     });
@@ -70,7 +74,11 @@ fn options(cli: &Cli) -> Options {
             || matches!(
                 cli.verb,
                 Some(
-                    Verb::Check { .. } | Verb::Status { .. } | Verb::Validate { .. } | Verb::Site(SiteVerb::Status(_))
+                    Verb::Check { .. }
+                        | Verb::Status { .. }
+                        | Verb::Validate { .. }
+                        | Verb::Report(_)
+                        | Verb::Site(SiteVerb::Status(_))
                 )
             ),
         assume_yes: cli.yes,
@@ -95,7 +103,7 @@ fn options(cli: &Cli) -> Options {
     }
 }
 
-async fn dispatch(context: &Context, cli: &Cli) -> Result<Outcome, CommandError> {
+async fn dispatch(context: &Context, cli: &Cli, version: &str) -> Result<Outcome, CommandError> {
     match &cli.verb {
         None => install::run(context, cli.take_over_repository, cli.unpair).await,
         Some(Verb::Init(_)) if cli.json => Err(CommandError::usage("init prints no events; omit --json")),
@@ -111,13 +119,15 @@ async fn dispatch(context: &Context, cli: &Cli) -> Result<Outcome, CommandError>
         }
         Some(Verb::Init(arguments)) => init::run::run(context, arguments.request(), &arguments.output).await,
         Some(Verb::Schema) => printed(schema::run()),
-        Some(Verb::Generate(_) | Verb::Ctl { .. }) if cli.plan => {
+        Some(Verb::Generate(_) | Verb::Ctl { .. } | Verb::Report(_)) if cli.plan => {
             Err(CommandError::usage("this command has no plan; omit --plan"))
         }
         Some(Verb::Generate(generate)) => printed(generate.run(Cli::command(), shown)),
         Some(Verb::Validate { .. }) => validate::run(context),
         Some(Verb::Ctl { .. }) if cli.json => Err(CommandError::usage("put --json after the pghactl command")),
         Some(Verb::Ctl { command, .. }) => Box::pin(ctl::run(context, command)).await,
+        Some(Verb::Logs(arguments)) => Box::pin(logs::command::run(context, arguments)).await,
+        Some(Verb::Report(arguments)) => Box::pin(report::command::run(context, arguments, version)).await,
         Some(Verb::Check { .. }) => check::run(context).await,
         Some(Verb::Status { .. }) => status::run(context).await,
         Some(Verb::Monitoring(arguments)) => monitoring::run::run(context, &arguments.request()),

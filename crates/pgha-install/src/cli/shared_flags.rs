@@ -21,7 +21,7 @@ pub(super) fn shown(verb: &str, flag: Arg) -> Option<Arg> {
         "monitoring" | "packages" => is_plan || name == "json",
         "status" => connects || name == "programs",
         "check" => connects || matches!(name, "programs" | "rollback"),
-        "site" | "site status" => connects,
+        "logs" | "report" | "site" | "site status" => connects,
         "site promote" | "site rejoin" => changes_hosts || name == "yes",
         "destroy" => changes_hosts || matches!(name, "programs" | "force" | "verbose"),
         "restart" | "reboot" if name == "verbose" => true,

@@ -15,6 +15,7 @@ pub(crate) mod files;
 pub mod firewall;
 pub(crate) mod force;
 pub(crate) mod hint;
+pub(crate) mod json_lines;
 pub(crate) mod lock;
 pub(crate) mod login;
 pub(crate) mod lost_hosts;

@@ -15,6 +15,7 @@ const NEIGHBORS: &[(&str, &str, &str)] = &[
     ("adopt", "init", "`init --from` writes an inventory as `init` does"),
     ("check", "adopt", "checks the inventory of an adoption as `adopt` would apply it"),
     ("reclaim", "rotate", "replaces a CA whose key is lost"),
+    ("report", "logs", "collects the timeline"),
     ("status", "restore", "lists the side copies"),
     ("status", "site", "shows the state of the site"),
 ];

@@ -8,11 +8,13 @@ use std::process::{Command, Output};
 
 const ALL: &str = "plan check yes force rollback recreate accept-host-key sudo-password-file programs verbose json";
 
-const SHOWN: [(&str, &str); 27] = [
+const SHOWN: [(&str, &str); 29] = [
     ("check", "rollback accept-host-key sudo-password-file programs json"),
     ("status", "accept-host-key sudo-password-file programs json"),
     ("validate", "json"),
     ("ctl", "accept-host-key sudo-password-file"),
+    ("logs", "accept-host-key sudo-password-file json"),
+    ("report", "accept-host-key sudo-password-file json"),
     ("restart", "plan check yes force accept-host-key sudo-password-file programs verbose json"),
     ("reboot", "plan check yes force accept-host-key sudo-password-file programs verbose json"),
     ("upgrade", ALL),

@@ -222,6 +222,13 @@ impl Secrets {
         self.values.get(key).map_or("", String::as_str)
     }
 
+    /// All values except the names of users, the counter and the lists of keys.
+    pub(crate) fn confidential(&self) -> impl Iterator<Item = &str> {
+        let ends = ["_password", "_passphrase", "_secret", "_key", INSTALLATION];
+        let entries = self.values.iter().filter(move |(key, _)| ends.iter().any(|end| key.ends_with(end)));
+        entries.map(|(_, value)| value.as_str())
+    }
+
     /// The passphrase of an encrypted archive.
     pub fn repository_passphrase(&self) -> &str {
         self.get(REPOSITORY)
