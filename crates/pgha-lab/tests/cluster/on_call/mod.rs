@@ -4,6 +4,7 @@
 
 mod dropped_database;
 mod git;
+mod timeline;
 mod top;
 
 use pgha_lab::cluster::DATABASES;
@@ -20,6 +21,10 @@ pub(crate) fn group() -> Group {
         Section::new("secrets", crate::install::secrets),
         Section::new("fresh-clone", git::fresh_clone),
         Section::new("dropped-database", dropped_database::restore_alone),
+        Section::new("idle-log", timeline::idle_log),
+        Section::new("who-did-it", timeline::who_did_it).reverting(),
+        Section::new("last-hour", timeline::last_hour),
+        Section::new("report", timeline::report),
     ];
     let sections = sections.map(|section| section.after(INSTALL).undone_by(scene::repair));
     Group::new([Section::new(INSTALL, scene::install)].into_iter().chain(sections).collect()).on_hosts(&DATABASES)
