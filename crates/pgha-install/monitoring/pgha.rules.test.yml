@@ -582,6 +582,86 @@ tests:
               summary: The wal disk of main/db1 has less than 10% free
               runbook_url: file:///usr/share/doc/pgha/docs/guides/alerts.md#pghadiskspacelow
 
+  - name: "PghaSessionsBlocked: db2 recovers in time"
+    interval: 1m
+    input_series:
+      - series: 'pgha_finding{job="pgha", scope="main", name="db1", code="sessions_blocked"}'
+        values: 1x2
+      - series: 'pgha_finding{job="pgha", scope="main", name="db2", code="sessions_blocked"}'
+        values: 1 stale
+    alert_rule_test:
+      - {alertname: PghaSessionsBlocked, eval_time: 30s, exp_alerts: []}
+      - alertname: PghaSessionsBlocked
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {scope: main, name: db1, code: sessions_blocked, severity: warning}
+            exp_annotations:
+              summary: One transaction keeps blocking sessions on main/db1
+              runbook_url: file:///usr/share/doc/pgha/docs/guides/alerts.md#pghasessionsblocked
+
+  - name: "PghaVacuumBehind: db2 recovers in time"
+    interval: 1m
+    input_series:
+      - series: 'pgha_finding{job="pgha", scope="main", name="db1", code="vacuum_held_back"}'
+        values: 1x6
+      - series: 'pgha_finding{job="pgha", scope="main", name="db1", code="autovacuum_off"}'
+        values: 1x6
+      - series: 'pgha_finding{job="pgha", scope="main", name="db1", code="autovacuum_behind"}'
+        values: 1x6
+      - series: 'pgha_finding{job="pgha", scope="main", name="db2", code="vacuum_held_back"}'
+        values: 1 stale
+    alert_rule_test:
+      - {alertname: PghaVacuumBehind, eval_time: 4m, exp_alerts: []}
+      - alertname: PghaVacuumBehind
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {scope: main, name: db1, code: vacuum_held_back, severity: warning}
+            exp_annotations:
+              summary: Dead rows accumulate on main/db1 (vacuum_held_back)
+              runbook_url: file:///usr/share/doc/pgha/docs/guides/alerts.md#pghavacuumbehind
+          - exp_labels: {scope: main, name: db1, code: autovacuum_off, severity: warning}
+            exp_annotations:
+              summary: Dead rows accumulate on main/db1 (autovacuum_off)
+              runbook_url: file:///usr/share/doc/pgha/docs/guides/alerts.md#pghavacuumbehind
+          - exp_labels: {scope: main, name: db1, code: autovacuum_behind, severity: warning}
+            exp_annotations:
+              summary: Dead rows accumulate on main/db1 (autovacuum_behind)
+              runbook_url: file:///usr/share/doc/pgha/docs/guides/alerts.md#pghavacuumbehind
+
+  - name: "PghaWraparoundNear: db2 recovers in time"
+    interval: 1m
+    input_series:
+      - series: 'pgha_finding{job="pgha", scope="main", name="db1", code="wraparound_near"}'
+        values: 1x2
+      - series: 'pgha_finding{job="pgha", scope="main", name="db2", code="wraparound_near"}'
+        values: 1 stale
+    alert_rule_test:
+      - {alertname: PghaWraparoundNear, eval_time: 30s, exp_alerts: []}
+      - alertname: PghaWraparoundNear
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {scope: main, name: db1, code: wraparound_near, severity: critical}
+            exp_annotations:
+              summary: A database on main/db1 is nearing wraparound
+              runbook_url: file:///usr/share/doc/pgha/docs/guides/alerts.md#pghawraparoundnear
+
+  - name: "PghaDiskFilling: db2 recovers in time"
+    interval: 1m
+    input_series:
+      - series: 'pgha_finding{job="pgha", scope="main", name="db1", code="disk_filling"}'
+        values: 1x6
+      - series: 'pgha_finding{job="pgha", scope="main", name="db2", code="disk_filling"}'
+        values: 1 stale
+    alert_rule_test:
+      - {alertname: PghaDiskFilling, eval_time: 4m, exp_alerts: []}
+      - alertname: PghaDiskFilling
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {scope: main, name: db1, code: disk_filling, severity: warning}
+            exp_annotations:
+              summary: A disk of main/db1, or a repository, will be full within a day
+              runbook_url: file:///usr/share/doc/pgha/docs/guides/alerts.md#pghadiskfilling
+
   - name: "PghaConnectionsHigh: db2 is stopped"
     interval: 1m
     input_series:

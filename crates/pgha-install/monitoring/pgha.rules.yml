@@ -316,6 +316,42 @@ groups:
           summary: "The {{ $labels.volume }} disk of {{ $labels.scope }}/{{ $labels.name }} has less than 10% free"
           runbook_url: "file:///usr/share/doc/pgha/docs/guides/alerts.md#pghadiskspacelow"
 
+      - alert: PghaSessionsBlocked
+        expr: max by (scope, name, code) (pgha_finding{code="sessions_blocked"})
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "One transaction keeps blocking sessions on {{ $labels.scope }}/{{ $labels.name }}"
+          runbook_url: "file:///usr/share/doc/pgha/docs/guides/alerts.md#pghasessionsblocked"
+
+      - alert: PghaVacuumBehind
+        expr: max by (scope, name, code) (pgha_finding{code=~"vacuum_held_back|autovacuum_off|autovacuum_behind"})
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Dead rows accumulate on {{ $labels.scope }}/{{ $labels.name }} ({{ $labels.code }})"
+          runbook_url: "file:///usr/share/doc/pgha/docs/guides/alerts.md#pghavacuumbehind"
+
+      - alert: PghaWraparoundNear
+        expr: max by (scope, name, code) (pgha_finding{code="wraparound_near"})
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A database on {{ $labels.scope }}/{{ $labels.name }} is nearing wraparound"
+          runbook_url: "file:///usr/share/doc/pgha/docs/guides/alerts.md#pghawraparoundnear"
+
+      - alert: PghaDiskFilling
+        expr: max by (scope, name, code) (pgha_finding{code="disk_filling"})
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A disk of {{ $labels.scope }}/{{ $labels.name }}, or a repository, will be full within a day"
+          runbook_url: "file:///usr/share/doc/pgha/docs/guides/alerts.md#pghadiskfilling"
+
       - alert: PghaConnectionsHigh
         expr: max by (scope, name) (pgha_places_taken{of="connections"} / (pgha_places > 0)) > 0.9
         for: 5m
@@ -343,6 +379,7 @@ groups:
             code!~"file_blocks_recovery|no_space_for_clone|role_broken|start_refused|stray_timeline",
             code!~"virtual_ip_down|virtual_ip_duplicate|virtual_ip_degraded|pooler_logins_fail|pooler_starved",
             code!~"slot_at_risk|logical_slot_lost|logical_slot_ahead|logical_slot_maybe_ahead|permanent_slot_fails",
+            code!~"sessions_blocked|vacuum_held_back|autovacuum_off|autovacuum_behind|wraparound_near|disk_filling",
             code!~"delayed_standby_kept|certificate_ends|connections_taken|other_site_unreachable|other_site_not_streaming",
           })
         for: 15m

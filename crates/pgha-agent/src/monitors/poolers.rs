@@ -23,6 +23,9 @@ const PAUSE: Millis = Millis::from_secs(10);
 /// The check after a stop waits for this long, so that its logins do not compete with a handover.
 const AFTER_STOP: Millis = Millis::from_secs(1);
 
+/// In seconds. The queue of a pool that is only busy moves much faster.
+const LONG_WAIT: i64 = 5;
+
 #[derive(Default)]
 pub(crate) struct PoolerWatch {
     checking: Option<JoinHandle<Poolers>>,
@@ -140,11 +143,13 @@ async fn check_clients(console: &mut Console, balancer: &NodeName) -> Result<Opt
     if let Err(error) = console.probe_login().await {
         return Ok(Some(Finding::PoolerLoginsFail { balancer, address, why: error.to_string() }));
     }
-    Ok(pools.iter().find(|pool| pool.is_starved()).map(|pool| Finding::PoolerStarved {
-        balancer,
-        address,
-        role: pool.user.escape_debug().to_string(),
-        database: pool.database.escape_debug().to_string(),
+    Ok(pools.iter().find(|pool| pool.is_starved() || pool.longest_wait >= LONG_WAIT).map(|pool| {
+        Finding::PoolerStarved {
+            balancer,
+            address,
+            role: pool.user.escape_debug().to_string(),
+            database: pool.database.escape_debug().to_string(),
+        }
     }))
 }
 

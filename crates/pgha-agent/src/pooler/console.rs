@@ -59,7 +59,7 @@ pub(crate) struct PoolStatus {
     /// Clients that wait for a server connection.
     pub(super) waiting: i64,
     /// In seconds. It stays 0 for a client that waits in its login.
-    pub(super) longest_wait: i64,
+    pub(crate) longest_wait: i64,
     pub(super) is_logging_in: bool,
 }
 

@@ -31,6 +31,7 @@ pub(super) fn router(api: Api) -> Router {
     let documents = [
         ("/pgha/backup", get(backup_request::status)),
         ("/pgha/backup-requests", get(backup_offers::offered)),
+        ("/pgha/table-counters", get(documents::table_counters)),
         ("/pgha/wal", get(wal::file)),
         ("/pgha/lost-hosts", get(lost_hosts::lost_hosts)),
         ("/pgha/site/primary", get(adoption::check).options(adoption::check)),

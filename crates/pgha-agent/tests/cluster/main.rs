@@ -15,6 +15,7 @@ mod audit;
 mod backups;
 mod balancer;
 mod candidates;
+mod catch_up;
 mod causes;
 mod cleanup;
 mod closed;
@@ -62,6 +63,7 @@ mod undeclared_slots;
 mod unlogged;
 mod versions;
 mod workers;
+mod workload;
 mod world;
 
 use std::time::{Duration, Instant};

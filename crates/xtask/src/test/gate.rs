@@ -32,6 +32,7 @@ pub(super) const AGENT_TESTS: &[&str] = &[
     "audit::requests_are_recorded_with_their_operator_and_outlive_their_agent",
     "backups::a_backup_gets_the_restartpoint_that_it_requested_too_early",
     "candidates::a_primary_without_its_shared_memory_is_replaced",
+    "catch_up::the_work_after_a_crash_gives_way_and_is_resumed",
     "causes::a_fence_by_the_guard_is_not_reported_as_a_crash",
     "cleanup::a_killed_test_leaves_nothing_behind",
     "closed::writes_resume_after_a_blackout_during_an_import",
@@ -75,6 +76,7 @@ pub(super) const AGENT_TESTS: &[&str] = &[
     "unlogged::the_primary_names_unlogged_tables_of_all_databases",
     "versions::the_agent_does_not_start_with_programs_or_data_of_another_version",
     "workers::a_job_waits_until_clients_are_admitted_and_reaches_the_new_slot",
+    "workload::a_forgotten_transaction_is_named_although_its_victims_take_all_connections",
 ];
 
 /// Stops at the first failed stage.

@@ -38,7 +38,9 @@ holders AS NOT MATERIALIZED (
            pid IN (SELECT pid FROM chain WHERE NOT waits) AND (xact_start IS NOT NULL OR backend_type = 'startup') AS blocks,
            CASE WHEN leader_pid IS NULL AND backend_type <> 'autovacuum worker'
                  AND pid NOT IN (SELECT pid FROM pg_stat_get_progress_info('VACUUM'))
-                 AND (NOT pg_is_in_recovery() OR current_setting('hot_standby_feedback')::bool)
+                 -- On a standby, only a snapshot that is older than the primary's transactions matters.
+                 AND (NOT pg_is_in_recovery() OR current_setting('hot_standby_feedback')::bool
+                      AND age(backend_xmin) > (SELECT age(pg_snapshot_xmin(pg_current_snapshot())::xid)))
                 THEN greatest(age(backend_xid), age(backend_xmin)) END AS horizon,
            backend_xid AS origin
       FROM sessions
@@ -47,14 +49,17 @@ holders AS NOT MATERIALIZED (
            age(transaction), transaction
       FROM pg_prepared_xact()
     UNION ALL
-    SELECT slot_type, slot_name, datoid, NULL, NULL, NULL, NOT active, false, greatest(age(xmin), age(catalog_xmin)), NULL
+    -- A standby reports the catalog_xmin of its copies of logical slots, which only follow the originals.
+    SELECT slot_type, slot_name, datoid, NULL, NULL, NULL, NOT active, false,
+           greatest(age(xmin), CASE WHEN slot_type = 'logical' OR NOT active OR bool_and(slot_type = 'physical') OVER ()
+                                    THEN age(catalog_xmin) END), NULL
       FROM pg_get_replication_slots() WHERE NOT pg_is_in_recovery() AND wal_status IS DISTINCT FROM 'lost'
 ),
 worst AS (
     (SELECT 'blocker' AS harm, * FROM holders WHERE EXISTS (SELECT FROM waiters) AND blocks ORDER BY began NULLS LAST LIMIT 1)
     UNION ALL
     (SELECT 'oldest', * FROM holders WHERE horizon > 0
-      ORDER BY horizon DESC, horizon = age(origin) IS TRUE DESC, began NULLS LAST LIMIT 1)
+      ORDER BY horizon DESC, horizon = age(origin) IS TRUE DESC, began NULLS LAST, kind DESC, id LIMIT 1)
 ),
 xids AS (SELECT datname, age(datfrozenxid) FROM pg_database WHERE datconnlimit <> -2 ORDER BY 2 DESC, oid DESC LIMIT 1),
 multixacts AS (SELECT datname, mxid_age(datminmxid) FROM pg_database WHERE datconnlimit <> -2 ORDER BY 2 DESC, oid DESC LIMIT 1),
