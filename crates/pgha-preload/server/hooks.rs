@@ -1,7 +1,7 @@
 //! Connects PostgreSQL's hooks to the modules that handle them.
 
 use crate::postgres::{self, Hooks, Signal, Statement, TransactionEvent, Worker};
-use crate::{commit, ddl, environment, network, new_database, output, phase, replication, workers};
+use crate::{commit, ddl, environment, network, new_database, output, phase, pooled, replication, workers};
 
 pub(crate) struct Library;
 
@@ -9,6 +9,7 @@ impl Hooks for Library {
     fn server_starts() {
         phase::begin();
         postgres::define_parameter(environment::PARAMETER, environment::REVISION);
+        postgres::define_parameter(environment::POOLED_PARAMETER, environment::REVISION);
         postgres::define_log_ddl();
     }
 
@@ -18,7 +19,10 @@ impl Hooks for Library {
 
     fn transaction(event: TransactionEvent) {
         match event {
-            TransactionEvent::Commits => commit::begin::<Self>(),
+            TransactionEvent::Commits => {
+                pooled::commits();
+                commit::begin::<Self>();
+            }
             TransactionEvent::Ended => {
                 commit::end();
                 network::isolate();
@@ -32,6 +36,7 @@ impl Hooks for Library {
     }
 
     fn utility(statement: Statement<'_>) {
+        pooled::utility(statement.tag.to_bytes());
         ddl::log(statement);
     }
 
@@ -44,6 +49,7 @@ impl Hooks for Library {
     }
 
     fn message(kind: u8, body: &[u8]) -> bool {
+        pooled::message(kind, body);
         output::admits_message(kind, body)
     }
 

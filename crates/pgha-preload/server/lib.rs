@@ -20,6 +20,7 @@ mod network;
 mod new_database;
 mod output;
 mod phase;
+mod pooled;
 mod postgres;
 mod replication;
 mod slot;

@@ -211,6 +211,25 @@ struct Rows {
     count: u64,
 }
 
+/// The beginning of `MemoryContextData`.
+#[repr(C)]
+struct Memory {
+    header: [u64; 3],
+    parent: *const Memory,
+    newest_child: *const Memory,
+    newer: *const Memory,
+    older: *const Memory,
+    name: *const c_char,
+    identifier: *mut c_char,
+}
+
+/// `MemoryContextCallback`.
+#[repr(C)]
+struct MemoryCallback {
+    function: extern "C" fn(Opaque),
+    argument_and_next: [AtomicPtr<c_void>; 2],
+}
+
 /// `struct sigaction`.
 #[derive(Default)]
 #[repr(C)]
@@ -267,6 +286,11 @@ unsafe extern "C" {
     safe static SyncRepStandbyNames: AtomicPtr<c_char>;
     safe static debug_query_string: AtomicPtr<c_char>;
     safe static my_wait_event_info: AtomicPtr<u32>;
+    safe static CurrentMemoryContext: AtomicPtr<Memory>;
+    safe static CacheMemoryContext: AtomicPtr<Memory>;
+    safe static session_timezone: AtomicU64;
+    safe static DateOrder: AtomicU32;
+    safe static IntervalStyle: AtomicU32;
     safe static synchronous_commit: AtomicI32;
     safe static log_min_error_statement: AtomicI32;
     safe static MyBackendType: AtomicI32;
@@ -278,6 +302,7 @@ unsafe extern "C" {
     safe static ClientConnectionLost: AtomicI32;
     safe static postmaster_possibly_dead: AtomicI32;
     safe static InterruptHoldoffCount: AtomicU32;
+    safe static QueryCancelHoldoffCount: AtomicU32;
     safe static CritSectionCount: AtomicU32;
     safe static proc_exit_inprogress: AtomicBool;
     safe static IsBinaryUpgrade: AtomicBool;
@@ -299,6 +324,21 @@ unsafe extern "C" {
     safe fn CacheRegisterSyscacheCallback(cache: c_int, callback: extern "C" fn(usize, c_int, u32), argument: usize);
     safe fn GetUserIdAndSecContext(user: &mut u32, context: &mut c_int);
     safe fn SetUserIdAndSecContext(user: u32, context: c_int);
+    safe fn GetTempNamespaceState(schema: &mut u32, toast_schema: &mut u32);
+    safe fn StartTransactionCommand();
+    safe fn CommitTransactionCommand();
+    safe fn GetTransactionSnapshot() -> Opaque;
+    safe fn PopActiveSnapshot();
+    safe fn PortalHashTableDeleteAll();
+    safe fn ResetAllOptions();
+    safe fn ReportChangedGUCOptions();
+    safe fn DropAllPreparedStatements();
+    safe fn Async_UnlistenAll();
+    safe fn LockReleaseAll(method: u16, with_session_locks: bool);
+    safe fn ResetPlanCache();
+    safe fn ResetTempTableNamespace();
+    safe fn ResetSequenceCaches();
+    safe fn errcode(state: c_int) -> c_int;
     safe fn SPI_connect() -> c_int;
     safe fn SPI_finish() -> c_int;
     fn SPI_execute_with_args(
@@ -310,6 +350,10 @@ unsafe extern "C" {
         is_read_only: bool,
         limit: c_long,
     ) -> c_int;
+    fn SPI_execute(sql: *const c_char, is_read_only: bool, limit: c_long) -> c_int;
+    fn PushActiveSnapshot(snapshot: Opaque);
+    fn DropPreparedStatement(name: *const c_char, must_exist: bool);
+    fn MemoryContextRegisterResetCallback(context: *const Memory, callback: &'static MemoryCallback);
     fn SPI_getvalue(row: Opaque, description: Opaque, column: c_int) -> *const c_char;
     fn pnstrdup(text: *const u8, length: usize) -> *const c_char;
     fn errstart(level: c_int, domain: *const c_char) -> bool;
@@ -320,6 +364,8 @@ unsafe extern "C" {
     fn EmitErrorReport();
     fn CreateCommandTag(statement: Opaque) -> c_int;
     fn GetConfigOption(name: *const c_char, missing_ok: bool, restrict: bool) -> *const c_char;
+    fn GetConfigOptionFlags(name: *const c_char, missing_ok: bool) -> c_int;
+    fn SetConfigOption(name: *const c_char, value: *const c_char, context: c_int, source: c_int);
     fn XLogBeginInsert();
     fn XLogRegisterData(data: *const u8, length: u32);
     fn XLogSetRecordFlags(flags: u8);
@@ -369,6 +415,8 @@ struct Layout {
     commits_wait: u8,
     /// The place of `walrcv_send` in `WalReceiverFunctionsType`.
     send_feedback: usize,
+    /// `GUC_REPORT`.
+    is_reported: c_int,
 }
 
 impl Layout {
@@ -380,7 +428,8 @@ impl Layout {
             18 | 19 => (0, 11),
             _ => return None,
         };
-        Some(Self { commits_wait: if version % 10_000 >= status_has_flags_since { 2 } else { 1 }, send_feedback })
+        let commits_wait = if version % 10_000 >= status_has_flags_since { 2 } else { 1 };
+        Some(Self { commits_wait, send_feedback, is_reported: if version < 160_000 { 0x10 } else { 0x40 } })
     }
 }
 
@@ -401,6 +450,8 @@ static INTERCEPTED: OnceLock<Output> = OnceLock::new();
 static HANDLERS: [OnceLock<Handler>; 2] = [OnceLock::new(), OnceLock::new()];
 static SEND_FEEDBACK: OnceLock<SendFeedback> = OnceLock::new();
 static OBJECT_ACCESS: OnceLock<Option<ObjectAccess>> = OnceLock::new();
+/// The text of the unnamed prepared statement, while there is one.
+static UNNAMED: AtomicPtr<c_char> = AtomicPtr::new(null_mut());
 static IS_EXITING: AtomicBool = AtomicBool::new(false);
 /// The parameter `pgha.log_ddl`.
 static LOGS_DDL: AtomicBool = AtomicBool::new(true);
@@ -855,9 +906,9 @@ extern "C" fn on_feedback<H: Hooks>(connection: Opaque, message: *const u8, leng
 /// Defines a parameter that can only be shown by name.
 pub(crate) fn define_parameter(name: &'static CStr, value: &'static CStr) {
     const INTERNAL: c_int = 0;
-    static VARIABLE: AtomicPtr<c_char> = AtomicPtr::new(null_mut());
+    let variable: &'static mut *mut c_char = Box::leak(Box::new(null_mut()));
     let (description, none) = (c"Shows the revision of pgha's library.".as_ptr(), null_mut());
-    let (name, variable, value) = (name.as_ptr(), VARIABLE.as_ptr(), value.as_ptr());
+    let (name, value) = (name.as_ptr(), value.as_ptr());
     // SAFETY: the strings and the variable are static, and the hooks are optional.
     unsafe {
         DefineCustomStringVariable(name, description, null(), variable, value, INTERNAL, NO_SHOW_ALL, none, none, none);
@@ -885,6 +936,146 @@ fn with_parameter<T>(name: &CStr, read: impl FnOnce(&CStr) -> Option<T>) -> Opti
 
 pub(crate) fn has_setting(name: &CStr, value: &[u8]) -> bool {
     with_parameter(name, |actual| Some(actual.to_bytes() == value)) == Some(true)
+}
+
+/// Whether the client is told of each change of this parameter.
+pub(crate) fn is_reported(name: &CStr) -> bool {
+    // SAFETY: the name is a string.
+    unsafe { GetConfigOptionFlags(name.as_ptr(), true) & server().layout.is_reported != 0 }
+}
+
+pub(crate) fn copy_setting(name: &CStr) -> Option<Text> {
+    with_parameter(name, |value| Some(Text::new(value.to_bytes())))
+}
+
+pub(crate) fn restore_setting(name: &CStr, value: Text) {
+    // SAFETY: a text is a string.
+    if !has_setting(name, unsafe { CStr::from_ptr(value.0) }.to_bytes()) {
+        set(name, value.0);
+    }
+}
+
+/// `SET`, or `RESET` without a value. Outside a transaction it takes effect at once.
+fn set(name: &CStr, value: *const c_char) {
+    const USERSET: c_int = 6;
+    const SESSION: c_int = 13;
+    // SAFETY: the callers pass null or a string.
+    unsafe { SetConfigOption(name.as_ptr(), value, USERSET, SESSION) }
+}
+
+/// Sends `ParameterStatus` for what has changed.
+pub(crate) fn report_settings() {
+    ReportChangedGUCOptions();
+}
+
+/// Differs if the literals of dates, times or intervals are read differently. A time zone's address is its identity.
+pub(crate) fn literal_settings() -> u64 {
+    session_timezone.load(Relaxed) << 8 | u64::from(DateOrder.load(Relaxed) << 4 | IntervalStyle.load(Relaxed))
+}
+
+pub(crate) fn discard_plans() {
+    ResetPlanCache();
+}
+
+/// The part of `DISCARD ALL` that needs no transaction, as PostgreSQL shows when it closes a portal or reloads its configuration.
+pub(crate) fn discard_in_memory(with_statements: bool) {
+    const ADVISORY_LOCKS: u16 = 2;
+    PortalHashTableDeleteAll();
+    // It resets `role` too.
+    set(c"session_authorization", null());
+    ResetAllOptions();
+    if with_statements {
+        DropAllPreparedStatements();
+    }
+    LockReleaseAll(ADVISORY_LOCKS, true);
+    ResetSequenceCaches();
+}
+
+/// Between two transactions: `UNLISTEN *`, `DISCARD TEMP`, and optionally `DEALLOCATE` for each statement of a `PREPARE`.
+pub(crate) fn discard_in_transaction(with_sql_statements: bool) {
+    let memory = CurrentMemoryContext.load(Relaxed);
+    StartTransactionCommand();
+    // SAFETY: it is the snapshot of this transaction.
+    unsafe { PushActiveSnapshot(GetTransactionSnapshot()) };
+    if with_sql_statements {
+        SPI_connect();
+        // SAFETY: the query is a string. It succeeds or does not return, and its result lasts until `SPI_finish`.
+        unsafe {
+            SPI_execute(c"SELECT name FROM pg_catalog.pg_prepared_statements WHERE from_sql".as_ptr(), true, 0);
+            let result = &*SPI_tuptable.load(Relaxed);
+            for row in (0..).zip(0..result.count).map(|(index, _)| *result.tuples.add(index)) {
+                DropPreparedStatement(SPI_getvalue(row, result.description, 1), true);
+            }
+        }
+        SPI_finish();
+    }
+    Async_UnlistenAll();
+    ResetTempTableNamespace();
+    PopActiveSnapshot();
+    CommitTransactionCommand();
+    CurrentMemoryContext.store(memory, Relaxed);
+}
+
+pub(crate) fn has_temporary_schema() -> bool {
+    let (mut schema, mut toast_schema) = (0, 0);
+    GetTempNamespaceState(&mut schema, &mut toast_schema);
+    schema != 0
+}
+
+/// A cancel request that arrives meanwhile stays pending, and an idle session then drops it.
+pub(crate) fn without_cancel(work: impl FnOnce() + Copy) {
+    QueryCancelHoldoffCount.fetch_add(1, SeqCst);
+    work();
+    QueryCancelHoldoffCount.fetch_sub(1, SeqCst);
+}
+
+/// Reads the client's current query.
+pub(crate) fn with_query<T>(read: impl FnOnce(&str) -> Option<T>) -> Option<T> {
+    let query = debug_query_string.load(Relaxed);
+    // SAFETY: it is null or a string that outlives this call.
+    if query.is_null() { None } else { read(unsafe { CStr::from_ptr(query) }.to_str().ok()?) }
+}
+
+/// After a `Parse` message: whether it was of the unnamed statement. PostgreSQL shows that only in the names of its memory contexts.
+pub(crate) fn follow_unnamed_statement() -> bool {
+    extern "C" fn forget(_: Opaque) {
+        UNNAMED.store(null_mut(), Relaxed);
+    }
+    static ON_DROP: MemoryCallback =
+        MemoryCallback { function: forget, argument_and_next: [const { AtomicPtr::new(null_mut()) }; 2] };
+    // SAFETY: the links are null or lead to contexts, whose names are constant strings. No other context has the callback while
+    // `UNNAMED` is null.
+    unsafe {
+        let is = |memory: &Memory, name: &CStr| CStr::from_ptr(memory.name) == name;
+        let newest = (*CacheMemoryContext.load(Relaxed)).newest_child.as_ref();
+        let statement = std::iter::successors(newest, |it| it.older.as_ref()).find(|it| is(it, c"CachedPlanSource"));
+        let is_unnamed =
+            |it: &&Memory| it.newest_child.as_ref().is_some_and(|it| is(it, c"unnamed prepared statement"));
+        let Some(statement) = statement.filter(is_unnamed) else { return false };
+        if UNNAMED.swap(statement.identifier, Relaxed).is_null() {
+            MemoryContextRegisterResetCallback(statement, &ON_DROP);
+        }
+        true
+    }
+}
+
+/// During a `Bind` message: whether it is of the statement that [`follow_unnamed_statement`] has found.
+pub(crate) fn binds_unnamed_statement() -> bool {
+    debug_query_string.load(Relaxed) == UNNAMED.load(Relaxed)
+}
+
+/// Aborts the transaction with PostgreSQL's own error.
+pub(crate) fn fail_without_unnamed_statement() {
+    const ERROR: c_int = 21;
+    /// `MAKE_SQLSTATE` of 26000.
+    const UNDEFINED_STATEMENT: c_int = 2 | 6 << 6;
+    // SAFETY: this is `ereport`, with a format that takes nothing.
+    unsafe {
+        errstart(ERROR, null());
+        errcode(UNDEFINED_STATEMENT);
+        errmsg_internal(c"unnamed prepared statement does not exist".as_ptr());
+        errfinish(c"pgha".as_ptr(), 0, c"pgha".as_ptr());
+    }
 }
 
 pub(crate) fn is_session_role(role: &OsStr) -> bool {

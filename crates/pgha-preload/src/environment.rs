@@ -3,7 +3,7 @@
 use std::ffi::CStr;
 
 /// Raise it if running servers must be restarted for a change of the library.
-pub const REVISION: &CStr = c"4";
+pub const REVISION: &CStr = c"5";
 
 /// The read-only parameter that shows the [`REVISION`] of a loaded library.
 pub const PARAMETER: &CStr = c"pgha.library";
@@ -35,3 +35,13 @@ pub const NEW_DATABASE_FILE: &str = "PGHA_NEW_DATABASE_FILE";
 
 /// The name of that file, which the installer writes beside `secrets.toml`.
 pub const NEW_DATABASE_FILE_NAME: &str = "new-database.sql";
+
+/// The `connect_query` of a transaction pool begins with this, and goes on with the names of the parameters that the pooler tracks.
+/// A server that would not reset the session lacks [`POOLED_PARAMETER`], and ends the session instead. Change both or neither.
+pub const POOLED_QUERY: &str = "SET LOCAL exit_on_error = on; SHOW pgha.session_reset -- keep";
+
+/// The read-only parameter in that query.
+pub const POOLED_PARAMETER: &CStr = c"pgha.session_reset";
+
+/// Among those names, this one says that the pooler tracks the protocol's prepared statements.
+pub const POOLED_STATEMENTS: &str = "prepared_statements";
