@@ -11,10 +11,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use pgha_lab::{
-    faults::{CONVERGED, SOON},
-    wait::until,
-};
+use pgha_lab::{faults::CONVERGED, wait::until};
 use serde_json::Value;
 
 use crate::{
@@ -103,7 +100,7 @@ pub(super) fn who_did_it(site: &Site<'_>) -> Result<String> {
     cluster.await_complete(CONVERGED)?;
 
     let alice_at = format!("alice@{}", host.name());
-    until("the requests", SOON, || {
+    until("the requests", CONVERGED, || {
         let history = alice("/usr/local/bin/pghactl history")?;
         let requests: [&[&str]; 2] = [&["bob@", " via ops@", "work_mem=6MB"], &[&alice_at, "| ok ", "switchover"]];
         Ok(if has_in_order(&history, &requests) { Ok(()) } else { Err(history) })
