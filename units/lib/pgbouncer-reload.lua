@@ -2,13 +2,13 @@
 -- Reloads a PgBouncer and has it replace its server connections, each after its transaction.
 --
 -- Both close the server connections that are logging in, after which PgBouncer disconnects clients until the next login
--- succeeds. So this waits until no login is under way.
+-- succeeds. So this waits until no login is under way, with a pool size of 1: then no pool that has a connection begins one.
 
 local INTERVAL_MS = 50
 -- HAProxy reloads in the background; its new process must be listening and have checked the members.
 local DELAY_MS = 1000
--- The number of checks in a row that must find no login, and the number after which it stops waiting for that.
-local QUIET, LIMIT = 4, 600
+-- The number of checks after which it stops waiting for that.
+local LIMIT = 600
 
 local console
 
@@ -48,9 +48,19 @@ local function query(command)
     return string.pack(">c1i4z", "Q", #command + 5, command)
 end
 
+local function run(command)
+    console:send(query(command))
+    return reply()
+end
+
+local function pool_size()
+    for _, setting in ipairs(run("SHOW CONFIG")) do
+        if setting.key == "default_pool_size" then return setting.value end
+    end
+end
+
 local function is_logging_in()
-    console:send(query("SHOW POOLS"))
-    for _, pool in ipairs(reply()) do
+    for _, pool in ipairs(run("SHOW POOLS")) do
         if pool.sv_login ~= "0" then return true end
     end
     return false
@@ -67,13 +77,14 @@ local function reload()
     reply()
 
     core.msleep(DELAY_MS)
-    local quiet = 0
     for _ = 1, LIMIT do
+        local size = pool_size()
+        run("SET default_pool_size = 1")
+        if not is_logging_in() then break end
+        run("SET default_pool_size = " .. size)
         core.msleep(INTERVAL_MS)
-        quiet = is_logging_in() and 0 or quiet + 1
-        if quiet == QUIET then break end
     end
-    -- At once, so that PgBouncer starts no login between them.
+    -- At once, so that PgBouncer starts no login between them. The first restores the size.
     console:send(query("RELOAD") .. query("RECONNECT"))
     reply()
     reply()

@@ -7,8 +7,9 @@ use pgha_core::config::{Pooler, PoolerHost, split_host_port};
 use pgha_postgres::client::error::QueryError;
 use pgha_postgres::client::row::{Row, rows};
 use pgha_postgres::credentials::reloadable::LoadedConfig;
+use pgha_postgres::system::wait::Wait;
 use rustls::ClientConfig;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 use tokio_postgres::config::SslMode;
 use tokio_postgres::{Client, NoTls};
 use tokio_postgres_rustls::MakeRustlsConnect;
@@ -17,10 +18,6 @@ const LOGIN_TIMEOUT: Duration = Duration::from_secs(2);
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long [`Console::reconnect`] waits for a moment without server logins.
 const QUIET_TIMEOUT: Duration = Duration::from_secs(5);
-/// The checks in a row that must find none.
-const QUIET_CHECKS: u32 = 3;
-/// The same once a check has found one: a pool that refills after an outage logs in again and again, with pauses.
-const SETTLED_CHECKS: u32 = 25;
 /// A text setting that has no effect, because the poolers do not log to syslog.
 const NOTE: &str = "syslog_ident";
 /// A role that does not exist: the installer reserves the prefix.
@@ -145,25 +142,38 @@ impl Console {
     }
 
     /// Has the server connections to one database, or to all, closed when they are released. Returns the number of pools.
+    ///
+    /// The command aborts logins, as `PAUSE` does, after which PgBouncer refuses clients until the next one succeeds. With a size of
+    /// 1, no pool that has a connection begins a login between the check and the command. The primary repairs a size that is left over.
     pub(crate) async fn reconnect(&mut self, database: Option<&str>) -> Result<usize, ReconnectError> {
-        let command = database
-            .map_or_else(|| "RECONNECT".to_owned(), |name| format!("RECONNECT \"{}\"", name.replace('"', "\"\"")));
-        let (begun, mut missing) = (Instant::now(), QUIET_CHECKS);
-        while begun.elapsed() < QUIET_TIMEOUT {
-            let mut pools = self.pools().await?;
-            pools.retain(|pool| database.is_none_or(|name| name == pool.database));
-            if pools.is_empty() {
-                return Ok(0);
+        let wait = Wait::up_to(QUIET_TIMEOUT, Duration::from_millis(20));
+        loop {
+            // A size of 1 may be that of another caller, which will restore it.
+            let size = Some(self.default_pool_size().await?).filter(|size| *size > 1);
+            if size.is_some() {
+                self.set_default_pool_size(1).await?;
             }
-            // The command aborts logins, after which PgBouncer refuses clients until the next one succeeds.
-            missing = missing_checks(missing, pools.iter().any(|pool| pool.is_logging_in), begun.elapsed());
-            if missing == 0 {
-                self.run(&command).await?;
-                return Ok(pools.len());
+            let outcome = self.reconnect_unless_logging_in(database).await;
+            if let Some(size) = size {
+                self.set_default_pool_size(size).await?;
             }
-            sleep(Duration::from_millis(20)).await;
+            if !matches!(outcome, Err(ReconnectError::LoggingIn)) || !wait.again().await {
+                return outcome;
+            }
         }
-        Err(ReconnectError::LoggingIn)
+    }
+
+    async fn reconnect_unless_logging_in(&mut self, database: Option<&str>) -> Result<usize, ReconnectError> {
+        let mut pools = self.pools().await?;
+        pools.retain(|pool| database.is_none_or(|name| name == pool.database));
+        if pools.iter().any(|pool| pool.is_logging_in) {
+            return Err(ReconnectError::LoggingIn);
+        }
+        if !pools.is_empty() {
+            let name = database.map(|name| format!(" \"{}\"", name.replace('"', "\"\"")));
+            self.run(&format!("RECONNECT{}", name.unwrap_or_default())).await?;
+        }
+        Ok(pools.len())
     }
 
     /// Takes a client's path as far as is possible without its password: through HAProxy to the lookup function.
@@ -281,33 +291,5 @@ impl Console {
         let (client, connection) = params.connect(MakeRustlsConnect::new(ClientConfig::clone(tls))).await?;
         tokio::spawn(connection);
         Ok(client)
-    }
-}
-
-/// The quiet checks that must follow this one. Pools that never settle get the second half of the time for a short pause.
-fn missing_checks(before: u32, is_logging_in: bool, waited: Duration) -> u32 {
-    let limit = if waited < QUIET_TIMEOUT / 2 { SETTLED_CHECKS } else { QUIET_CHECKS };
-    if is_logging_in { limit } else { before.min(limit) - 1 }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// The time of the command, with a check every 20 ms.
-    fn reconnects_at(is_logging_in: impl Fn(u64) -> bool) -> Option<u64> {
-        let mut missing = QUIET_CHECKS;
-        (0..5000).step_by(20).find(|millis| {
-            missing = missing_checks(missing, is_logging_in(*millis), Duration::from_millis(*millis));
-            missing == 0
-        })
-    }
-
-    #[test]
-    fn a_refilling_pool_is_reconnected_after_its_last_login() {
-        assert_eq!(reconnects_at(|_| false), Some(40));
-        assert_eq!(reconnects_at(|millis| millis < 900 && millis % 300 < 200), Some(1280));
-        assert_eq!(reconnects_at(|millis| millis % 300 < 200), Some(2640));
-        assert_eq!(reconnects_at(|_| true), None);
     }
 }
