@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use pgha_core::config::Pooler;
+use pgha_preload::environment::{POOLED_QUERY, POOLED_STATEMENTS};
 use serde_json::json;
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 
@@ -123,7 +124,19 @@ impl Balancer {
     fn start_pooler(&mut self, name: &str, port: u16, relay: u16) {
         let users = [Pooler::CONSOLE_USER, "lookup"].map(|user| format!("\"{user}\" \"{PASSWORD}\"\n"));
         write_for_postgres(&self.dir.join(format!("{name}.users")), &users.concat());
-        write_for_postgres(&self.dir.join("hba.conf"), "host all all 127.0.0.1/32 scram-sha-256\n");
+        write_for_postgres(
+            &self.dir.join("hba.conf"),
+            "host template1 lookup 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 scram-sha-256\n",
+        );
+        let kept =
+            format!("{POOLED_QUERY} application_name client_encoding DateStyle standard_conforming_strings TimeZone");
+        let reset = if is_modern() {
+            format!(
+                " connect_query='{kept} IntervalStyle default_transaction_read_only scram_iterations {POOLED_STATEMENTS}'"
+            )
+        } else {
+            format!(" application_name=pgbouncer connect_query='{kept}'")
+        };
         let values = json!({
             "instance": name, "port": port, "ipv6": false, "relay_port": relay, "modern": is_modern(),
             "auth_user": "lookup", "auth_database": "pgha_pooler_auth", "auth_connections": 20,
@@ -131,11 +144,11 @@ impl Balancer {
             "auth_function": "(SELECT usename, passwd FROM pg_shadow) AS roles (username, verifier) WHERE username = ",
             "console_user": Pooler::CONSOLE_USER, "hba_file": "hba.conf", "users_file": format!("{name}.users"),
             "certificate": "host.pem", "authority": "ca.pem", "client_tls": "allow", "verifies_server": false,
-            "auth_condition": "", "is_fixed": false, "session_pooling": false,
+            "auth_condition": "", "is_fixed": false, "session_pooling": false, "reset": reset,
             "max_client_conn": 100, "pool_size": 6, "size_entry": Pooler::SIZE_ENTRY, "session_databases": [],
             "server_lifetime": Pooler::WRITE_LIFETIME.as_secs(), "server_connect_timeout": 70,
             "timeouts": {"queue_wait": 120, "client_keepalives": {"idle": 60, "interval": 10, "count": 6}},
-            "settings": ["server_reset_query_always = 1", "log_connections = 0", "log_disconnections = 0"],
+            "settings": ["server_reset_query_always = 0", "log_connections = 0", "log_disconnections = 0"],
         });
         let text = render(POOLER_TEMPLATE, &values).replace("0.0.0.0", "127.0.0.1");
         let text = text.replace(&format!("/run/pgha-pgbouncer-{name}"), "");

@@ -34,6 +34,7 @@ mod new_databases;
 mod only_copy;
 mod operations;
 mod place;
+mod pooled_isolation;
 mod pooled_sessions;
 mod pooler;
 mod prewarm;

@@ -18,7 +18,7 @@ const RECONNECTED: &str = "reconnected a pooler for new session defaults";
 /// Long enough for the primary to check all poolers several times.
 const SEVERAL_CHECKS: Duration = Duration::from_secs(6);
 
-async fn value(client: &Client, sql: &str) -> String {
+pub(super) async fn value(client: &Client, sql: &str) -> String {
     let answer = client.simple_query(sql).await.unwrap();
     let value = answer.iter().find_map(|message| match message {
         SimpleQueryMessage::Row(row) => row.get(0).map(str::to_owned),

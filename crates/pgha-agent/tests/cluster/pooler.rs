@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use pgha_core::wire::rest::{RestartBody, SwitchoverBody};
+use pgha_core::wire::rest::{ReconnectBody, RestartBody, SwitchoverBody};
 use tokio::task::JoinSet;
 use tokio_postgres::Client;
 
@@ -124,6 +124,22 @@ async fn a_switchover_causes_no_error() {
     let log = world.member(&primary).log();
     assert!(log.contains("drain: complete") && !log.contains("drain: skipping"), "{log}");
     balancer.await_draining(false).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reconnecting_a_pool_while_it_refills_causes_no_error() {
+    if !balancer::is_possible() {
+        return;
+    }
+    let (mut world, balancer, primary, _) = pooled_cluster().await;
+    let load = Load::begin(&[(balancer.write_port, WRITE); 3]);
+    for _ in 0..30 {
+        application(balancer.write_port).await.batch_execute("SELECT").await.unwrap();
+        world.member(&primary).client().reconnect_poolers(&ReconnectBody::default()).await.unwrap();
+    }
+    load.verify(&mut world, &balancer, &primary).await;
+    assert!(!balancer.log().contains("server login has been failing"), "{}", balancer.log());
+    balancer.await_row("SHOW CONFIG", &[("key", "default_pool_size"), ("value", "6")], true).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

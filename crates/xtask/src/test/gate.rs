@@ -49,6 +49,7 @@ pub(super) const AGENT_TESTS: &[&str] = &[
     "new_databases::a_database_is_closed_as_it_is_created_or_is_not_created",
     "only_copy::wal_that_cannot_be_saved_outlasts_a_clone",
     "operations::a_reload_takes_up_agent_toml",
+    "pooled_isolation::the_next_client_sees_no_session_state",
     "pooled_sessions::an_open_client_cannot_write_to_a_cluster_that_was_made_read_only",
     "pooler::a_switchover_causes_no_error",
     "prewarm::the_successor_has_the_working_set_and_no_more",

@@ -32,6 +32,7 @@ const BY_VERSION: &[(u8, &str)] = &[
     (16, "consumers::stalled_replication_clients"),
     (16, "hosts::tablespaces"),
     (16, "new_databases::"),
+    (16, "pooled_isolation::"),
     (16, "pooled_sessions::a_read_only_session"),
     (16, "pooled_sessions::new_clients"),
     (16, "quarantine::"),

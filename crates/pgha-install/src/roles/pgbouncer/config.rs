@@ -10,6 +10,7 @@ use serde::Serialize;
 use super::lookup::{FUNCTION, login_role};
 use super::names::{AUTH_DATABASE, CA_FILE, CERTIFICATE_FILE, HBA_FILE, Instance, USERS_FILE};
 use super::pooling::Pooling;
+use super::reset::{BY_POOLER, Reset};
 use super::sizes::{AUTH_CONNECTIONS, initial_pool_size, max_connections};
 use super::version::{Version, is_modern};
 use crate::credentials::secrets::{POOLER_AUTH, POOLER_CONSOLE, Secrets};
@@ -39,6 +40,8 @@ struct Values<'a> {
     auth_condition: String,
     is_fixed: bool,
     session_pooling: bool,
+    /// The end of each entry of `[databases]` with transaction pooling.
+    reset: &'a str,
     console_user: &'a str,
     hba_file: &'a str,
     users_file: &'a str,
@@ -65,6 +68,8 @@ pub(super) fn render(context: &HostContext<'_>, pooler: &Pooler, instance: Insta
         Instance::Read => (POOLER_RELAY_PORTS.1, config::Pooler::READ_LIFETIME),
     };
     let (timeouts, pooling) = (ClientTimeouts::of(cluster), Pooling::of(cluster, pooler, context.facts, all));
+    let session_pooling = pooling.is_session && !pooling.is_postponed(context.blueprint, context.facts, all);
+    let reset = Reset { cluster, pooler, facts: context.facts, all }.options().filter(|_| !session_pooling);
     PGBOUNCER_INI.render(&Values {
         instance: instance.name(),
         port: instance.port(pooler),
@@ -77,7 +82,8 @@ pub(super) fn render(context: &HostContext<'_>, pooler: &Pooler, instance: Insta
         auth_function: FUNCTION,
         auth_condition: pooling.condition(),
         is_fixed: pooling.is_fixed,
-        session_pooling: pooling.is_session && !pooling.is_postponed(context.blueprint, context.facts, all),
+        session_pooling,
+        reset: reset.as_deref().unwrap_or_default(),
         console_user: config::Pooler::CONSOLE_USER,
         hba_file: HBA_FILE,
         users_file: USERS_FILE,
@@ -97,12 +103,19 @@ pub(super) fn render(context: &HostContext<'_>, pooler: &Pooler, instance: Insta
         server_lifetime: lifetime.as_secs(),
         server_connect_timeout: timeouts.pooled_wait + 10,
         timeouts,
-        settings: settings(pooler, instance, context, timeouts),
+        settings: settings(pooler, instance, context, timeouts, reset.is_some()),
     })
 }
 
 /// The lines for the settings that `pooler.parameters` can change.
-fn settings(pooler: &Pooler, instance: Instance, context: &HostContext<'_>, timeouts: ClientTimeouts) -> Vec<String> {
+fn settings(
+    pooler: &Pooler,
+    instance: Instance,
+    context: &HostContext<'_>,
+    timeouts: ClientTimeouts,
+    library_resets: bool,
+) -> Vec<String> {
+    let discards = !library_resets && !Version::of(context.facts).is_some_and(Version::mishandles_discard);
     let modern = is_modern(context.facts);
     // Without `auth_dbname`, lookups count against the client's database, and a busy pool must leave room for them.
     let per_database =
@@ -116,7 +129,7 @@ fn settings(pooler: &Pooler, instance: Instance, context: &HostContext<'_>, time
         // the next reader, so those go sooner.
         ("server_idle_timeout", if instance == Instance::Read { 3 } else { 60 }),
         // `DISCARD ALL` after each transaction, so that no client inherits the session state of another.
-        ("server_reset_query_always", u32::from(!Version::of(context.facts).is_some_and(Version::mishandles_discard))),
+        (BY_POOLER, u32::from(discards)),
     ];
     let mut settings: BTreeMap<&str, String> = defaults.map(|(name, value)| (name, value.to_string())).into();
     settings.insert("query_wait_timeout", timeouts.queue_wait.to_string());

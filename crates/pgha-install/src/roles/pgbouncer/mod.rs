@@ -8,6 +8,7 @@ pub(crate) mod names;
 pub(super) mod pooling;
 mod preflight;
 mod program;
+mod reset;
 mod resources;
 mod sizes;
 #[cfg(test)]

@@ -11,6 +11,7 @@ use pgha_inventory::sql_objects::{Attribute, DatabaseRole};
 use pgha_inventory::{Pooler, Role};
 
 use super::names::Instance;
+use super::reset::Reset;
 use super::version::Version;
 use crate::host::facts::Facts;
 use crate::resource::sql::Name;
@@ -66,10 +67,9 @@ impl Pooling {
     /// Whether that waits for the next pass, because only transaction pooling lets clients outlast the restarts of this one. A pooler
     /// with a list of roles cannot wait: the new list would expose more than the installed one.
     pub(super) fn is_postponed(&self, blueprint: &Blueprint, facts: &Facts, all: &BTreeMap<String, Facts>) -> bool {
-        let restarts = |host| settings_awaiting_restart(blueprint, host, all).is_ok_and(|names| !names.is_empty());
         self.ends_transaction_pooling(facts)
             && installed(facts).is_some_and(|text| text.contains("($1)\n"))
-            && blueprint.cluster.members().any(restarts)
+            && restarts_postgres(blueprint, all)
     }
 
     /// What changes for the clients of an installed pooler.
@@ -95,6 +95,11 @@ impl Pooling {
     }
 }
 
+fn restarts_postgres(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> bool {
+    let restarts = |host| settings_awaiting_restart(blueprint, host, all).is_ok_and(|names| !names.is_empty());
+    blueprint.cluster.members().any(restarts)
+}
+
 /// The reachable balancers.
 pub(super) fn balancers<'a>(
     cluster: &'a Cluster,
@@ -106,13 +111,17 @@ pub(super) fn balancers<'a>(
     })
 }
 
-/// Describes the change of the pool mode that needs another pass.
+/// Describes the change of the pool mode, or of the reset, that needs another pass.
 pub(in crate::roles) fn left_for_later(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Option<&'static str> {
     let cluster = &blueprint.cluster;
     let awaits_roles = cluster.standby_cluster.is_some() && existing_roles(cluster, all).is_none();
     balancers(cluster, all).find_map(|(pooling, facts)| {
         if pooling.is_postponed(blueprint, facts, all) {
             return Some("PgBouncer changes to session pooling in a second pass, after the restarts of PostgreSQL");
+        }
+        let reset = Reset { cluster, pooler: cluster.pooler.as_ref()?, facts, all };
+        if !pooling.is_session && reset.is_wanted() && reset.options().is_none() && restarts_postgres(blueprint, all) {
+            return Some("PgBouncer stops running DISCARD ALL in a second pass, after the restarts of PostgreSQL");
         }
         (awaits_roles && pooling.is_session && installed(facts).is_none())
             .then_some("a second pass chooses PgBouncer's pool mode, once the source's roles are known")

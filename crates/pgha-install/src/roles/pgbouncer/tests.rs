@@ -7,6 +7,7 @@ use pgha_core::wire::MemberRole;
 use pgha_inventory::Source;
 use pgha_inventory::backups::CaFile;
 use pgha_inventory::model::{Cluster, Pairing};
+use pgha_preload::environment::{POOLED_QUERY, POOLED_STATEMENTS, REVISION, STARTED_WITH};
 
 use super::lookup::{self, LookupChange, login_role};
 use super::names::{CA_FILE, HBA_FILE, Instance, PACKAGE, USERS_FILE, WRITE_UNIT};
@@ -313,23 +314,72 @@ fn the_plan_names_defective_versions_and_balancers_get_the_repository() {
     assert!(balancer.contains_key("/etc/apt/sources.list.d/pgha-postgresql.sources"));
 }
 
+/// What the library keeps in each entry of `[databases]` with transaction pooling, and whether PgBouncer runs `DISCARD ALL`.
+fn reset(keys: &str, all: &BTreeMap<String, Facts>) -> (Option<String>, bool) {
+    let ini = &files_with(&blueprint(keys), 1, all)[&Instance::Write.config_file()];
+    let entries = ini.lines().filter(|line| line.contains(" = host=") && !line.contains("pool_mode=session"));
+    let mut kept: Vec<_> = entries.map(|line| Some(line.split_once(POOLED_QUERY)?.1.to_owned())).collect();
+    kept.dedup();
+    assert_eq!(kept.len(), 1, "{ini}");
+    assert!(!ini.lines().any(|line| line.contains("pool_mode=session") && line.contains("connect_query")), "{ini}");
+    let tracked = ini.lines().find_map(|line| line.strip_prefix("track_extra_parameters = "));
+    assert!(kept[0].as_ref().zip(tracked).is_none_or(|(kept, names)| kept.contains(&names.replace(',', ""))), "{ini}");
+    (kept.remove(0), ini.contains("\nserver_reset_query_always = 1"))
+}
+
 #[test]
-fn session_state_is_reset_unless_that_breaks_prepared_statements() {
-    let blueprint = blueprint("[pooler]");
-    for (version, resets) in [(DEBIAN_12, 1), ("1.21.0-1", 0), (DEBIAN_13, 1)] {
-        let ini = &files(&blueprint, 1, version)[&Instance::Write.config_file()];
-        assert!(ini.contains(&format!("\nserver_reset_query_always = {resets}")), "{ini}");
+fn the_library_keeps_only_what_pgbouncer_tracks() {
+    let without_statements = "[pooler.parameters]\nmax_prepared_statements = 0";
+    for (keys, version, expected) in [
+        ("[pooler]\nsession_databases = ['wiki']", DEBIAN_12, [false, false, false]),
+        ("[pooler]", "1.21.0-1", [true, true, false]),
+        ("[pooler]", DEBIAN_13, [true, true, false]),
+        (without_statements, DEBIAN_13, [true, false, false]),
+        ("[pooler]", "1.26.2-1", [true, true, true]),
+    ] {
+        let (kept, discards) = reset(keys, &facts(version));
+        let is_kept = |name| kept.as_ref().unwrap().contains(name);
+        assert_eq!((["IntervalStyle", POOLED_STATEMENTS, "search_path"].map(is_kept), discards), (expected, false));
+    }
+    let mut upgraded = facts("1.26.2-1");
+    upgraded.get_mut("lb1").unwrap().pgbouncer.runs_replaced_binary = true;
+    assert!(!reset("[pooler]\nroles_trust_each_other = true", &upgraded).0.unwrap().contains("search_path"));
+}
+
+#[test]
+fn pgbouncer_resets_until_every_server_has_the_library() {
+    let file = |text: &str| FileFact { text: Some(text.to_owned()), ..FileFact::default() };
+    let current = format!("{STARTED_WITH}=\"{}\"\n", REVISION.to_string_lossy());
+    let new = facts(DEBIAN_13);
+    let (config, path) = (&files_with(&blueprint("[pooler]"), 0, &new)[CONFIG], Instance::Write.config_file());
+    for (environment, before, by_library) in [
+        (Some(current.as_str()), "", true),
+        (Some("PGDATA=\"/data\"\n"), "", false),
+        (Some("PGDATA=\"/data\"\n"), POOLED_QUERY, false),
+        (None, "", false),
+        (None, POOLED_QUERY, true),
+    ] {
+        let mut all = new.clone();
+        all.get_mut("lb1").unwrap().files.insert(path.clone(), file(before));
+        let member = all.get_mut("db").unwrap();
+        member.files.insert(CONFIG.to_owned(), file(config));
+        member.files.extend(environment.map(|text| ("/run/pgha/postgres.env".to_owned(), file(text))));
+        let active = UnitFact { active: "active".to_owned(), ..UnitFact::default() };
+        member.units.extend(environment.map(|_| (POSTGRES_UNIT.to_owned(), active)));
+        let (kept, discards) = reset("[pooler]", &all);
+        assert_eq!((kept.is_some(), discards), (by_library, !by_library), "{environment:?} after {before:?}");
+        if environment.is_some() {
+            all.remove("lb2");
+            assert_eq!(left_for_later(&blueprint("[pooler]"), &all).is_some(), !by_library);
+        }
     }
 }
 
 #[test]
-fn an_existing_pooler_resets_unless_the_inventory_says_otherwise() {
-    let (mut all, path) = (facts(DEBIAN_13), Instance::Write.config_file());
-    let text = Some("[pgbouncer]\npool_mode = transaction\n".to_owned());
-    all.get_mut("lb1").unwrap().files.insert(path.clone(), FileFact { text, ..FileFact::default() });
-    for (keys, resets) in [("[pooler]", 1), ("[pooler.parameters]\nserver_reset_query_always = false", 0)] {
-        let ini = &files_with(&blueprint(keys), 1, &all)[&path];
-        assert!(ini.contains(&format!("\nserver_reset_query_always = {resets}")), "{ini}");
+fn the_inventory_can_choose_discard_all_or_no_reset() {
+    for discards in [true, false] {
+        let keys = format!("[pooler.parameters]\nserver_reset_query_always = {discards}");
+        assert_eq!(reset(&keys, &facts(DEBIAN_13)), (None, discards));
     }
 }
 
@@ -360,7 +410,7 @@ fn agents_can_read_the_configured_pool_size() {
     let files = files(&blueprint("[pooler]\npool_size = 16"), 1, DEBIAN_12);
     let ini = &files[&Instance::Write.config_file()];
     assert!(ini.contains("\ndefault_pool_size = 7\n"), "{ini}");
-    assert!(ini.lines().any(|line| line.starts_with("pgha_pooler_size = ") && line.ends_with(" pool_size=7")), "{ini}");
+    assert!(ini.lines().any(|line| line.starts_with("pgha_pooler_size = ") && line.contains(" pool_size=7 ")), "{ini}");
 }
 
 const TWO_ROLES: &str = "roles = [{ name = 'api' }]\n[pooler]\n";

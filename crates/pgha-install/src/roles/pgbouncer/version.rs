@@ -21,6 +21,12 @@ impl Version {
     /// The first release with prepared statements in transaction pooling. It also has `auth_dbname`.
     pub(super) const MODERN: Self = Self { major: 1, minor: 21, patch: 0 };
 
+    /// Before this release, a client without an `application_name` gets that of the previous client.
+    pub(super) const SETS_EMPTY_VALUES: Self = Self { major: 1, minor: 22, patch: 0 };
+
+    /// The first release that keeps `search_path` for each client, if PostgreSQL reports it.
+    pub(super) const TRACKS_SEARCH_PATH: Self = Self { major: 1, minor: 26, patch: 0 };
+
     /// The first release in which a client cannot reach another role's server connection in transaction pooling.
     pub(super) const ISOLATES_ROLES: Self = Self { major: 1, minor: 26, patch: 2 };
 
@@ -37,7 +43,8 @@ impl Version {
                  all its clients",
             ),
             (1, 21, _) => Some(
-                "mishandles COPY FROM STDIN in the extended protocol, and cannot reset session state between clients",
+                "mishandles COPY FROM STDIN in the extended protocol, and cannot reset session state between clients with \
+                 two sites or during an adoption",
             ),
             (1, 22, 0) => Some("mishandles COPY FROM STDIN in the extended protocol"),
             (1, 23, 0) => Some("has crashes that 1.23.1 fixes"),

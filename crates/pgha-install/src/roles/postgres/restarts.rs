@@ -93,11 +93,14 @@ fn may_restart(context: &HostContext<'_>) -> bool {
     context.facts.runs(POSTGRES_UNIT) && !has_reserve && !all.values().any(|facts| facts.paused)
 }
 
-/// Whether PostgreSQL was started without this version's server library.
-fn lacks_library(context: &HostContext<'_>) -> bool {
+/// Whether PostgreSQL was last started with this version's server library, if it has started since the host's boot.
+pub(in crate::roles) fn started_with_library(facts: &Facts) -> Option<bool> {
     let current = format!("{STARTED_WITH}=\"{}\"", REVISION.to_string_lossy());
-    let environment = context.facts.files.get(POSTGRES_ENVIRONMENT).and_then(|file| file.text.as_deref());
-    may_restart(context) && !environment.unwrap_or_default().lines().any(|line| line == current)
+    Some(facts.files.get(POSTGRES_ENVIRONMENT)?.text.as_ref()?.lines().any(|line| line == current))
+}
+
+fn lacks_library(context: &HostContext<'_>) -> bool {
+    may_restart(context) && started_with_library(context.facts) != Some(true)
 }
 
 /// Whether it was started with other variables than those of `postgres.environment`.
