@@ -210,6 +210,8 @@ async fn before_drop(member: &MemberProcess, name: &str) -> CopyState {
     let request = Request { exclusive: true, database: Some(name.to_owned()), ..Request::to(target) };
     let copy = ready_copy(member, &request).await;
     assert_eq!((&copy.warnings, ask(member, "release-locks", &[])), (&vec![], Ok(false)));
+    let write = "BEGIN READ WRITE; CREATE TABLE written (); COMMIT";
+    connect(&copy, name).await.batch_execute(write).await.unwrap();
     copy
 }
 

@@ -67,7 +67,7 @@ pub(super) async fn create(config: &Config, shape: Shape) -> anyhow::Result<()> 
     let record = planning::new_record(config, plan, Purpose::Restore, Some(point));
     server::kill(config).await?;
     files::remove(&layout::root(config).join(server::CLOSED))?;
-    backup::restore(config, &record.state).await?;
+    backup::restore(config, &record.state, None).await?;
     let reached = Box::pin(replay::replay(config, &record)).await?.lsn;
     ensure!(reached >= end, "the recovery has ended at {reached}, before the primary's {end}");
     server::stop(config).await?;
