@@ -291,7 +291,8 @@ pub(crate) struct Switchover {
     #[arg(long, conflicts_with_all = ["candidate", "at"])]
     pub(crate) cancel: bool,
 
-    /// Interrupt a running rewind, and transactions through the pooler that outlast the drain, instead of giving up; implies --yes
+    /// Interrupt a running rewind, and transactions through the pooler that outlast the drain, instead of giving up; skip
+    /// prewarming; implies --yes
     #[arg(long, conflicts_with = "cancel")]
     pub(crate) force: bool,
 

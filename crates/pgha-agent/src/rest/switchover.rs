@@ -55,8 +55,11 @@ async fn change(api: &Api, published: &StatusSnapshot, body: &[u8], planned: boo
     }
     possible(published, &asked, planned).map_err(|why| Refusal(StatusCode::PRECONDITION_FAILED, why))?;
     if planned && !asked.force && scheduled_at.is_none() {
-        // The request names the present leader and version, so it is void if either changes meanwhile.
         await_successors(api, &published.documents, asked.candidate.as_ref()).await;
+        if api.published.borrow().documents.leader != leader {
+            let why = "switchover is not possible: the leader has changed while the candidate was prewarming";
+            return Err(Refusal(StatusCode::PRECONDITION_FAILED, why.to_owned()));
+        }
     }
     let request = FailoverRequest {
         leader: planned.then(|| leader.clone()).flatten(),
