@@ -43,7 +43,7 @@ impl PooledClients {
                     }
                 }
                 Err(error) => {
-                    found.warnings.push(format!("cannot name the clients of a pooler on {balancer}: {error}"))
+                    found.warnings.push(format!("cannot name the clients of a pooler on {balancer}: {error}"));
                 }
             }
         }

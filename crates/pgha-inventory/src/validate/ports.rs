@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use pgha_core::config::EXPORTER_PORT;
+
 use crate::model::{
     Archive, Haproxy, PGBACKREST_PORT, POOLER_RELAY_PORTS, REST_PORT, ZOOKEEPER_PEER_PORTS, ZOOKEEPER_TLS_PORT,
 };
@@ -48,6 +50,7 @@ pub(super) fn conflicts(
                 "PostgreSQL (role `postgres`, cluster.port)",
                 inventory.cluster.port.as_ref().map_or_else(|| span.clone(), Spanned::span),
             );
+            add(EXPORTER_PORT, "the exporter (role `postgres`)", span.clone());
             add(REST_PORT, "the agent (role `postgres`)", span);
         }
         if host.has(Role::Zookeeper) {
