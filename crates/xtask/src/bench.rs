@@ -9,7 +9,7 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, ValueEnum};
 use pgha_lab::{
     Lab,
-    bench::{self, Application, Entry, Report, Rest, SUBJECTS, Side, Subject, Throughput, WarmUp},
+    bench::{self, Application, Entry, Paths, Report, Rest, SUBJECTS, Side, Subject, Throughput, WarmUp},
     cluster::{Cluster, DATABASES},
     disturbances::Trial,
     faults::{CONVERGED, PGHA, Software},
@@ -28,6 +28,7 @@ enum Table {
     Disturbances,
     Throughput,
     WarmUp,
+    Pooler,
 }
 
 /// A column of the comparison with Patroni.
@@ -41,7 +42,7 @@ enum Column {
 /// What to measure, and where to write the report.
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Measure only these comma-separated tables; throughput needs --baseline, and warm-up runs alone [default: those that --only and
+    /// Measure only these comma-separated tables; throughput needs --baseline, and warm-up and pooler run alone [default: those that --only and
     /// --disturbances select from, or faults and disturbances]
     #[arg(long, value_delimiter = ',', requires_if("throughput", "baseline"))]
     table: Vec<Table>,
@@ -106,13 +107,11 @@ fn word(option: &str, value: &impl ValueEnum) -> Option<String> {
 /// Builds as the calling user, and runs the lab as root.
 pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     let subjects = chosen(&options.only)?;
-    let is_warm_up = options.has_table(Table::WarmUp);
-    ensure!(
-        !is_warm_up || options.table.len() == 1,
-        "warm-up slows the hosts down, so measure it without other tables"
-    );
+    let is_pooler = options.has_table(Table::Pooler);
+    let is_alone = is_pooler || options.has_table(Table::WarmUp);
+    ensure!(!is_alone || options.table.len() == 1, "warm-up and pooler need hosts of their own; measure each alone");
     let baseline = options.baseline.as_deref().map(baseline).transpose()?;
-    let with_patroni = baseline.is_none() && options.baseline_debian.is_none();
+    let with_patroni = !is_pooler && baseline.is_none() && options.baseline_debian.is_none();
     ensure!(
         !with_patroni || release::current() == Debian::default(),
         "Patroni is measured only on Debian 12; to compare two releases, add --baseline-debian 12"
@@ -120,7 +119,7 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     pgha_lab::requirements::check_system()?;
     let directory = options.place.directory("bench")?;
     let programs = options.programs.ready()?;
-    packages::ensure(&[if is_warm_up || options.has_table(Table::Throughput) {
+    packages::ensure(&[if is_alone || options.has_table(Table::Throughput) {
         load::PACKAGE
     } else {
         "postgresql-client-15"
@@ -151,6 +150,12 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
         return shell::again(&words);
     }
 
+    if is_pooler {
+        let paths = Paths::measure(&programs)?;
+        report::write(&directory, paths.markdown(), &paths)?;
+        println!("\n{}\nwritten to {}", paths.markdown(), directory.display());
+        return Ok(ExitCode::SUCCESS);
+    }
     let bench = Bench { subjects, programs: &programs, directory: &directory, options };
     let report = match other {
         Other::Patroni(peer) => bench.against_patroni(peer)?,

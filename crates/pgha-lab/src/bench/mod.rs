@@ -4,6 +4,7 @@ mod application;
 mod disturbance_table;
 mod figures;
 mod limits;
+mod paths;
 mod report;
 mod subject;
 mod throughput;
@@ -15,6 +16,7 @@ pub use self::{
     application::Application,
     disturbance_table::disturbance_table,
     figures::Figures,
+    paths::Paths,
     report::{Entry, Report, Side},
     subject::{SUBJECTS, Subject, measure, repair},
     throughput::Throughput,

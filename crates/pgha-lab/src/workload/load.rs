@@ -55,8 +55,7 @@ pub struct Load {
 impl Load {
     /// Makes pgbench's tables through `server`, and begins.
     pub fn start(server: &Server) -> Result<Self> {
-        let mut make = pgbench(server, &["--initialize", "--quiet", &format!("--scale={SCALE}")]);
-        netns::within(|| command::run(&mut make))??;
+        run(server, &["--initialize", "--quiet", &format!("--scale={SCALE}")])?;
         let processors = thread::available_parallelism().map_or(1, usize::from);
         let clients = (CLIENTS * processors).min(MOST);
         let report = Arc::new(Mutex::new(Report { clients, ..Report::default() }));
@@ -125,9 +124,18 @@ fn pgbench(server: &Server, arguments: &[&str]) -> Command {
 /// Runs a script with pgbench, and returns its transactions per second without the logins.
 pub(crate) fn commit_rate(server: &Server, script: &Path, clients: u32, seconds: u32) -> Result<f64> {
     let (file, clients) = (format!("--file={}", script.display()), format!("--client={clients}"));
-    let mut run =
-        pgbench(server, &["--no-vacuum", "--protocol=prepared", &file, &clients, &format!("--time={seconds}")]);
-    let told = netns::within(|| command::run(&mut run))??;
+    measure(server, &["--no-vacuum", "--protocol=prepared", &file, &clients, &format!("--time={seconds}")])
+}
+
+/// Runs pgbench, and returns its report.
+pub(crate) fn run(server: &Server, arguments: &[&str]) -> Result<String> {
+    let mut run = pgbench(server, arguments);
+    netns::within(|| command::run(&mut run))?
+}
+
+/// Runs pgbench, and returns its transactions per second.
+pub(crate) fn measure(server: &Server, arguments: &[&str]) -> Result<f64> {
+    let told = run(server, arguments)?;
     rate(&told).ok_or_else(|| Error::State(format!("pgbench reported no rate:\n{told}")))
 }
 

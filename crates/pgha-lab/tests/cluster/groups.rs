@@ -289,7 +289,6 @@ pub(crate) fn pooler() -> Group {
         Section::new("pooled-postmaster-killed", pooler::failover::postmaster_killed),
         Section::new("pooled-restore", restore::pooled::idle_clients),
         Section::new("many-clients", pooler::capacity::many_clients),
-        Section::new("throughput", pooler::capacity::throughput).on_request().after("many-clients"),
         Section::new("pooled-client-rules", pooler::access::client_rules).reverting(),
         Section::new("add-balancer", pooler::setup::add_balancer),
         Section::new("add-virtual-ip", pooler::setup::add_virtual_ip).after("add-balancer"),
