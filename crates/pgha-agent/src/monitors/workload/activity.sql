@@ -32,10 +32,12 @@ prepared_roots AS (
 -- `horizon` is the oldest transaction ID that vacuum must keep for it. Snapshots inherit it from that transaction, its `origin`.
 holders AS NOT MATERIALIZED (
     SELECT CASE backend_type WHEN 'walsender' THEN 'walsender' WHEN 'startup' THEN 'replay' ELSE 'session' END AS kind,
-           pid::text AS id, datid, usesysid, application_name, xact_start AS began,
+           pid::text AS id, datid, usesysid, xact_start AS began,
+           coalesce(nullif(application_name, ''), nullif(backend_type, 'client backend')) AS application,
            state LIKE 'idle in%' AND state_change < now() - interval '5 s' AS is_idle,
-           -- The lock of a session that is in no transaction is advisory, and may be meant to last.
-           pid IN (SELECT pid FROM chain WHERE NOT waits) AND (xact_start IS NOT NULL OR backend_type = 'startup') AS blocks,
+           -- Outside a transaction a lock is advisory, and may be meant to last. A commit that waits for a standby is not to blame.
+           pid IN (SELECT pid FROM chain WHERE NOT waits) AND wait_event IS DISTINCT FROM 'SyncRep'
+               AND (xact_start IS NOT NULL OR backend_type = 'startup') AS blocks,
            CASE WHEN leader_pid IS NULL AND backend_type <> 'autovacuum worker'
                  AND pid NOT IN (SELECT pid FROM pg_stat_get_progress_info('VACUUM'))
                  -- On a standby, only a snapshot that is older than the primary's transactions matters.
@@ -45,7 +47,7 @@ holders AS NOT MATERIALIZED (
            backend_xid AS origin
       FROM sessions
     UNION ALL
-    SELECT 'prepared', gid, dbid, ownerid, NULL, prepared, false, transaction IN (SELECT xid FROM prepared_roots),
+    SELECT 'prepared', gid, dbid, ownerid, prepared, NULL, false, transaction IN (SELECT xid FROM prepared_roots),
            age(transaction), transaction
       FROM pg_prepared_xact()
     UNION ALL
@@ -84,5 +86,5 @@ SELECT json_build_object(
                         FROM counters WHERE NOT pg_is_in_recovery()),
     'holders', (SELECT coalesce(json_object_agg(harm, json_build_object(
                        'kind', kind, 'id', id, 'began', date_trunc('second', began), 'is_idle', is_idle IS TRUE,
-                       'age', coalesce(horizon, 0), 'application', nullif(application_name, ''), 'role', pg_get_userbyid(usesysid),
+                       'age', coalesce(horizon, 0), 'application', application, 'role', pg_get_userbyid(usesysid),
                        'database', (SELECT datname FROM pg_database WHERE oid = datid))), '{}') FROM worst))
