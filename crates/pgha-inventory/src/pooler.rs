@@ -19,7 +19,9 @@ pub struct PoolerSection {
     pub drain_port: Option<Spanned<u16>>,
     /// How long a switchover or restart waits for a transaction: 100 to 8000. Default: `3000`.
     pub drain_timeout_ms: Option<Spanned<u64>>,
-    /// Clients per port and balancer, up to 200000. Default: `10000`.
+    /// PgBouncer processes per port and balancer, up to 4. More than one needs PgBouncer 1.21. Default: `1`.
+    pub processes: Option<Spanned<u32>>,
+    /// Clients per process, up to 200000. Default: `10000`.
     pub max_client_conn: Option<Spanned<u32>>,
     /// Server connections per database and balancer behind `port`. Default: no limit.
     pub pool_size: Option<Spanned<u32>>,
@@ -55,7 +57,9 @@ pub struct Pooler {
     pub drain_timeout: Option<Duration>,
     /// How long a login waits for a member, while a major upgrade needs more than the default.
     pub hold: Option<Duration>,
-    /// The limit of client connections on each port of a balancer.
+    /// The processes that share each port of a balancer.
+    pub processes: u8,
+    /// The limit of client connections of each process.
     pub max_client_conn: u32,
     /// Server connections per database behind `port`, if the operator chose a number.
     pub pool_size: Option<u32>,

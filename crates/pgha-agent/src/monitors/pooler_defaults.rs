@@ -88,8 +88,7 @@ impl Check {
         }
         let previous = std::mem::take(&mut self.poolers);
         for host in loaded.settings.pooler.iter().flat_map(|pooler| &pooler.balancers) {
-            let [write, read] = Console::all_of(host, &loaded);
-            self.poolers.extend([Refresher::new(write, true, &previous), Refresher::new(read, false, &previous)]);
+            self.poolers.extend(Console::all_of(host, &loaded).into_iter().map(|it| Refresher::new(it, &previous)));
         }
         self.loaded = Some(loaded);
     }
@@ -106,7 +105,7 @@ impl Check {
         let is_reloaded = change.seen.elapsed() >= STANDBY_RELOAD;
         let is_replayed = change.position.is_some_and(|position| replayed >= position);
         let mut refreshes = Vec::new();
-        for pooler in self.poolers.iter_mut().filter(|pooler| pooler.writes || is_reloaded) {
+        for pooler in self.poolers.iter_mut().filter(|pooler| pooler.console.writes || is_reloaded) {
             refreshes.push(refresh(pooler, &change.defaults, is_replayed));
         }
         join_all(refreshes).await;
@@ -115,7 +114,7 @@ impl Check {
 }
 
 async fn refresh(pooler: &mut Refresher, defaults: &Arc<SessionDefaults>, is_replayed: bool) {
-    let outcome = pooler.refresh(defaults, pooler.writes || is_replayed).await;
+    let outcome = pooler.refresh(defaults, pooler.console.writes || is_replayed).await;
     let address = &pooler.console.address;
     match outcome {
         Ok(()) => {}

@@ -93,10 +93,11 @@ impl Poolers {
         let mut endpoints = Vec::new();
         for host in loaded.settings.pooler.iter().flat_map(|pooler| &pooler.balancers) {
             let consoles = Console::all_of(host, &loaded)
+                .into_iter()
                 .map(|console| Client::Console { console: Box::new(console), was_expiring: false });
             let service = Client::Service(DrainService::of(host, context.config.name.as_str(), &loaded));
             let endpoint = |client| Endpoint { balancer: host.name.clone(), client, failure: None };
-            endpoints.extend(consoles.into_iter().chain([service]).map(endpoint));
+            endpoints.extend(consoles.chain([service]).map(endpoint));
         }
         Self { loaded, endpoints }
     }

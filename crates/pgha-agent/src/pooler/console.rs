@@ -15,6 +15,8 @@ use tokio_postgres::{Client, NoTls};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(2);
+/// They miss one of four processes once in 100,000 times.
+const MOST_LOGINS: u32 = 40;
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long [`Console::reconnect`] waits for a moment without server logins.
 const QUIET_TIMEOUT: Duration = Duration::from_secs(5);
@@ -27,11 +29,14 @@ const UNKNOWN_USER: [&str; 3] = ["no such user", "SASL authentication failed", "
 
 /// Connects on first use, and again after an error.
 pub(crate) struct Console {
+    /// For messages. It differs for each process.
     pub(crate) address: String,
+    /// It is a pooler for writes.
+    pub(crate) writes: bool,
+    /// The `peer_id` of its process, if several share the port.
+    peer: Option<u8>,
     params: tokio_postgres::Config,
     tls: Option<Arc<ClientConfig>>,
-    /// `server_lifetime` outside a drain.
-    lifetime: Duration,
     client: Option<Client>,
 }
 
@@ -91,9 +96,10 @@ pub(crate) enum ReconnectError {
 }
 
 impl Console {
-    /// The consoles of a host's poolers for writes and for reads.
-    pub(crate) fn all_of(host: &PoolerHost, loaded: &LoadedConfig) -> [Self; 2] {
-        [(&host.write, Pooler::WRITE_LIFETIME), (&host.read, Pooler::READ_LIFETIME)].map(|(address, lifetime)| {
+    /// The consoles of all processes of a host's poolers.
+    pub(crate) fn all_of(host: &PoolerHost, loaded: &LoadedConfig) -> Vec<Self> {
+        let console = |writes: bool, process: u8| {
+            let address = if writes { &host.write } else { &host.read };
             let mut params = tokio_postgres::Config::new();
             params.user(Pooler::CONSOLE_USER).dbname("pgbouncer").application_name("pgha");
             if let Some((host, port)) = split_host_port(address) {
@@ -104,8 +110,11 @@ impl Console {
             }
             let tls = loaded.encryption();
             params.ssl_mode(if tls.is_some() { SslMode::Require } else { SslMode::Disable });
-            Self { address: address.clone(), params, tls, lifetime, client: None }
-        })
+            let peer = (host.processes > 1).then_some(process);
+            let address = peer.map_or_else(|| address.clone(), |peer| format!("{address} (process {peer})"));
+            Self { address, writes, peer, params, tls, client: None }
+        };
+        (1..=host.processes).flat_map(|process| [console(true, process), console(false, process)]).collect()
     }
 
     pub(super) async fn server_connections(&mut self) -> Result<Vec<ServerConnection>, QueryError> {
@@ -223,7 +232,8 @@ impl Console {
 
     /// Undoes [`Self::expire_connections`]. `RELOAD` would do that too, but it can abort logins.
     pub(crate) async fn reset_lifetime(&mut self) -> Result<(), QueryError> {
-        self.run(&format!("SET server_lifetime = {}", self.lifetime.as_secs())).await.map(drop)
+        let lifetime = if self.writes { Pooler::WRITE_LIFETIME } else { Pooler::READ_LIFETIME };
+        self.run(&format!("SET server_lifetime = {}", lifetime.as_secs())).await.map(drop)
     }
 
     /// Makes the pooler exit at once.
@@ -261,18 +271,13 @@ impl Console {
     }
 
     async fn find_setting(&mut self, key: &str) -> Result<Option<Row>, QueryError> {
-        for row in self.run("SHOW CONFIG").await? {
-            if row.try_get::<String>("key")? == key {
-                return Ok(Some(row));
-            }
-        }
-        Ok(None)
+        find_row(self.run("SHOW CONFIG").await?, key)
     }
 
     pub(super) async fn run(&mut self, command: &str) -> Result<Vec<Row>, QueryError> {
         let client = match self.client.take().filter(|client| !client.is_closed()) {
             Some(client) => client,
-            None => timeout(LOGIN_TIMEOUT, self.log_in(&self.params))
+            None => timeout(LOGIN_TIMEOUT, Box::pin(self.connect()))
                 .await
                 .map_err(|_| QueryError::Timeout(LOGIN_TIMEOUT))??,
         };
@@ -280,6 +285,20 @@ impl Console {
         let answer = answer.map_err(|_| QueryError::Timeout(COMMAND_TIMEOUT))??;
         self.client = Some(client);
         Ok(rows(answer))
+    }
+
+    /// The kernel gives each connection to any of the processes that share the port, so this logs in until it has the right one.
+    async fn connect(&self) -> Result<Client, QueryError> {
+        for _ in 0..MOST_LOGINS {
+            let client = self.log_in(&self.params).await?;
+            let Some(peer) = self.peer else { return Ok(client) };
+            let found = find_row(rows(client.simple_query("SHOW CONFIG").await?), "peer_id")?;
+            // A single process has 0, until it is restarted with its peers.
+            if found.map(|row| row.try_get::<i64>("value")).transpose()?.unwrap_or(0).max(1) == i64::from(peer) {
+                return Ok(client);
+            }
+        }
+        Err(QueryError::NoProcess("only other processes answer".to_owned()))
     }
 
     async fn log_in(&self, params: &tokio_postgres::Config) -> Result<Client, tokio_postgres::Error> {
@@ -292,4 +311,14 @@ impl Console {
         tokio::spawn(connection);
         Ok(client)
     }
+}
+
+/// The row of one setting in the answer to `SHOW CONFIG`.
+fn find_row(settings: Vec<Row>, key: &str) -> Result<Option<Row>, QueryError> {
+    for row in settings {
+        if row.try_get::<String>("key")? == key {
+            return Ok(Some(row));
+        }
+    }
+    Ok(None)
 }

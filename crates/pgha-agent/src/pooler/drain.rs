@@ -108,7 +108,7 @@ impl PoolerDrain {
         let balancers = pooler.balancers.iter().map(|host| Balancer {
             name: host.name.clone(),
             service: Some(DrainService::of(host, name, &loaded)),
-            pools: Console::all_of(host, &loaded).map(pool).into(),
+            pools: Console::all_of(host, &loaded).into_iter().map(pool).collect(),
             is_busy: false,
         });
         let mut balancers: Vec<Balancer> = balancers.collect();

@@ -12,8 +12,6 @@ use super::defaults::{SessionDefaults, Stamp};
 /// One pooler, and what this agent knows about it.
 pub(crate) struct Refresher {
     pub(crate) console: Console,
-    /// It is the pooler for writes.
-    pub(crate) writes: bool,
     /// What it served at the last check. A reload or restart clears its stamp, but also its pools' parameters.
     served: Option<Arc<SessionDefaults>>,
     /// It was reconnected for these defaults while a standby still had the previous ones.
@@ -21,9 +19,9 @@ pub(crate) struct Refresher {
 }
 
 impl Refresher {
-    pub(crate) fn new(console: Console, writes: bool, previous: &[Self]) -> Self {
+    pub(crate) fn new(console: Console, previous: &[Self]) -> Self {
         let served = previous.iter().find(|it| it.console.address == console.address).and_then(|it| it.served.clone());
-        Self { console, writes, served, provisional: None }
+        Self { console, served, provisional: None }
     }
 
     /// `is_everywhere`: all servers of this pooler have these defaults.
@@ -40,7 +38,7 @@ impl Refresher {
                 return Ok(());
             }
             // An open client keeps the value of its login. It would go on writing to a cluster that was made read-only.
-            if self.writes
+            if self.console.writes
                 && known.is_some_and(|it| it.is_read_only != stamp.is_read_only)
                 && self.console.tracks("default_transaction_read_only").await?
             {

@@ -13,7 +13,7 @@ pub(crate) async fn restart_all(loaded: &LoadedConfig) {
     let mut restarts = Vec::new();
     if let Some(pooler) = &loaded.settings.pooler {
         for host in &pooler.balancers {
-            restarts.extend(Console::all_of(host, loaded).map(restart));
+            restarts.extend(Console::all_of(host, loaded).into_iter().map(restart));
         }
     }
     join_all(restarts).await;

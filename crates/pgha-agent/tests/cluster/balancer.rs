@@ -49,13 +49,13 @@ pub(crate) struct Balancer {
     pub(crate) read_port: u16,
     /// Where the pooler for writes connects to HAProxy.
     pub(crate) write_relay: u16,
-    /// HAProxy and the two poolers, in this order.
+    /// HAProxy, and the processes for writes and for reads by turns.
     processes: Vec<Child>,
 }
 
 impl Balancer {
     /// Starts it, and configures the members, which must not be running yet. Agents connect to it over TLS.
-    pub(crate) fn start(world: &World, drain_timeout: Duration) -> Self {
+    pub(crate) fn start(world: &World, drain_timeout: Duration, processes: u8) -> Self {
         let dir = world.archive().with_file_name("balancer");
         fs::create_dir(&dir).unwrap();
         give_to_postgres(&dir);
@@ -64,7 +64,7 @@ impl Balancer {
         let d = dir.display();
         let sections = format!(
             "[tls]\nauthority = '{d}/ca.pem'\ncertificate = '{d}/host.pem'\nkey = '{d}/host.pem'\n\
-             [pooler]\ndrain_timeout_ms = {}\n[[pooler.balancers]]\nname = 'lb'\n\
+             [pooler]\ndrain_timeout_ms = {}\n[[pooler.balancers]]\nname = 'lb'\nprocesses = {processes}\n\
              write = '127.0.0.1:{write_port}'\nread = '127.0.0.1:{read_port}'\ndrain = '127.0.0.1:{drain_port}'\n",
             drain_timeout.as_millis()
         );
@@ -76,8 +76,10 @@ impl Balancer {
         }
         let mut balancer = Self { dir, write_port, read_port, write_relay, processes: Vec::new() };
         balancer.start_haproxy(world, drain_port, [write_relay, read_relay]);
-        balancer.start_pooler("write", write_port, write_relay);
-        balancer.start_pooler("read", read_port, read_relay);
+        for process in 1..=processes {
+            balancer.start_pooler("write", (process, processes), write_port, write_relay);
+            balancer.start_pooler("read", (process, processes), read_port, read_relay);
+        }
         balancer
     }
 
@@ -121,7 +123,11 @@ impl Balancer {
         self.spawn(HAPROXY, &["-db", "-f", "haproxy.cfg"]);
     }
 
-    fn start_pooler(&mut self, name: &str, port: u16, relay: u16) {
+    fn start_pooler(&mut self, pooler: &str, (process, processes): (u8, u8), port: u16, relay: u16) {
+        let name = format!("{pooler}{process}");
+        let peers: Vec<_> = (1..=processes).filter(|_| processes > 1).map(|peer| format!("{pooler}{peer}")).collect();
+        fs::create_dir(self.dir.join(&name)).unwrap();
+        give_to_postgres(&self.dir.join(&name));
         let users = [Pooler::CONSOLE_USER, "lookup"].map(|user| format!("\"{user}\" \"{PASSWORD}\"\n"));
         write_for_postgres(&self.dir.join(format!("{name}.users")), &users.concat());
         write_for_postgres(
@@ -138,7 +144,7 @@ impl Balancer {
             format!(" application_name=pgbouncer connect_query='{kept}'")
         };
         let values = json!({
-            "instance": name, "port": port, "ipv6": false, "relay_port": relay, "modern": is_modern(),
+            "instance": name, "process": process, "peers": peers, "port": port, "ipv6": false, "relay_port": relay, "modern": is_modern(),
             "auth_user": "lookup", "auth_database": "pgha_pooler_auth", "auth_connections": 20,
             // The template appends `($1)`. A subquery needs no function in each database.
             "auth_function": "(SELECT usename, passwd FROM pg_shadow) AS roles (username, verifier) WHERE username = ",
@@ -151,7 +157,7 @@ impl Balancer {
             "settings": ["server_reset_query_always = 0", "log_connections = 0", "log_disconnections = 0"],
         });
         let text = render(POOLER_TEMPLATE, &values).replace("0.0.0.0", "127.0.0.1");
-        let text = text.replace(&format!("/run/pgha-pgbouncer-{name}"), "");
+        let text = text.replace("/run/pgha-pgbouncer-", &format!("{}/", self.dir.display()));
         write_for_postgres(&self.dir.join(format!("{name}.ini")), &text);
         self.spawn(&pgbouncer(), &[&format!("{name}.ini")]);
     }
@@ -159,7 +165,7 @@ impl Balancer {
     /// Starts the pooler for writes again once it has exited, as systemd does.
     pub(crate) async fn restart_write_pooler(&mut self) {
         wait_for!(self.processes[1].try_wait().unwrap(), SOON, "the pooler still runs\n{}", self.log());
-        self.spawn(&pgbouncer(), &["write.ini"]);
+        self.spawn(&pgbouncer(), &["write1.ini"]);
         self.processes.swap_remove(1).wait().unwrap();
         let login = || connect(self.write_port, Pooler::CONSOLE_USER, "pgbouncer");
         wait_while!(login().await.is_err(), SOON, "the pooler does not start\n{}", self.log());

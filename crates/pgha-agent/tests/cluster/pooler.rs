@@ -21,16 +21,16 @@ pub(super) const READ: &[&str] = &["BEGIN", "SELECT count(*) FROM worms", "COMMI
 
 /// A cluster with a balancer, its primary and its standby.
 pub(super) async fn pooled_cluster() -> (World, Balancer, String, String) {
-    pooled_cluster_of(&["one", "two"]).await
+    pooled_cluster_of(&["one", "two"], 1).await
 }
 
-/// The same with these members. The standby is the synchronous one.
-async fn pooled_cluster_of(names: &[&str]) -> (World, Balancer, String, String) {
+/// The same with these members, and this many processes for each port. The standby is the synchronous one.
+async fn pooled_cluster_of(names: &[&str], processes: u8) -> (World, Balancer, String, String) {
     let mut world = World::new();
     for name in names {
         world.add(name);
     }
-    let balancer = Balancer::start(&world, DRAIN_TIMEOUT);
+    let balancer = Balancer::start(&world, DRAIN_TIMEOUT, processes);
     world.members.iter_mut().for_each(MemberProcess::start);
     let primary = world.await_primary(&[], SOON).await;
     let standbys: Vec<&str> = names.iter().copied().filter(|name| *name != primary).collect();
@@ -127,6 +127,31 @@ async fn a_switchover_causes_no_error() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PgBouncer 1.21: cargo xtask test --long versions"]
+async fn all_processes_of_a_port_are_drained_and_deliver_cancel_requests() {
+    if !balancer::is_possible() {
+        return;
+    }
+    let (mut world, balancer, primary, standby) = pooled_cluster_of(&["one", "two"], 3).await;
+    for _ in 0..6 {
+        let client = application(balancer.write_port).await;
+        let cancel = async {
+            let sleeping = "SELECT count(*)::text FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
+            await_answer(&mut world, &primary, sleeping, "1").await;
+            client.cancel_token().cancel_query(tokio_postgres::NoTls).await.unwrap();
+        };
+        let (slept, ()) = tokio::join!(client.batch_execute("SELECT pg_sleep(30)"), Box::pin(cancel));
+        assert_eq!(slept.unwrap_err().code(), Some(&tokio_postgres::error::SqlState::QUERY_CANCELED));
+    }
+    let load = Load::begin(&[(balancer.write_port, WRITE), (balancer.read_port, READ)].repeat(3));
+    await_answer(&mut world, &primary, "SELECT (count(*) > 20)::text FROM worms", "true").await;
+    switchover(&mut world, &primary, false).await.unwrap();
+    load.verify(&mut world, &balancer, &standby).await;
+    let log = world.member(&primary).log();
+    assert!(log.contains("drain: complete") && !log.contains("drain: skipping"), "{log}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn reconnecting_a_pool_while_it_refills_causes_no_error() {
     if !balancer::is_possible() {
         return;
@@ -158,7 +183,7 @@ async fn a_standby_that_is_lost_during_the_drain_is_named_and_replaced() {
     if !balancer::is_possible() {
         return;
     }
-    let (mut world, balancer, primary, standby) = pooled_cluster_of(&["one", "two", "three"]).await;
+    let (mut world, balancer, primary, standby) = pooled_cluster_of(&["one", "two", "three"], 1).await;
     let load = Load::begin(&[(balancer.write_port, WRITE)]);
     let (open, _) = open_transaction(balancer.write_port).await;
     open.batch_execute("SELECT pg_logical_emit_message(true, 'test', '')").await.unwrap();

@@ -32,6 +32,9 @@ pub struct PoolerHost {
     pub read: String,
     /// The load balancer's drain service.
     pub drain: String,
+    /// The number of processes that share each pooler's port.
+    #[serde(default = "default_processes")]
+    pub processes: u8,
 }
 
 impl Pooler {
@@ -76,4 +79,8 @@ impl Pooler {
 
 fn default_drain_timeout_ms() -> u64 {
     3000
+}
+
+fn default_processes() -> u8 {
+    1
 }

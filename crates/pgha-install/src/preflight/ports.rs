@@ -16,10 +16,9 @@ pub(super) fn check(cluster: &Cluster, host: &Host, facts: &Facts, findings: &mu
         ));
     }
     for Port { number: port, unit, .. } in registry::ports(cluster, host).into_iter().filter(|port| !port.is_legacy) {
-        let other = facts
-            .listeners
-            .iter()
-            .find(|listener| listener.port == port && !listener.unit.is_empty() && listener.unit != unit);
+        let other = facts.listeners.iter().find(|listener| {
+            listener.port == port && !listener.unit.is_empty() && !is_same_service(&listener.unit, unit)
+        });
         let without_unit = facts
             .listeners
             .iter()
@@ -48,4 +47,11 @@ pub(super) fn check(cluster: &Cluster, host: &Host, facts: &Facts, findings: &mu
             );
         }
     }
+}
+
+/// Instances of one template that differ only in a number may share a port.
+fn is_same_service(one: &str, other: &str) -> bool {
+    let stem =
+        |unit: &str| unit.trim_end_matches(".service").trim_end_matches(|it: char| it.is_ascii_digit()).to_owned();
+    one == other || (one.contains('@') && stem(one) == stem(other))
 }

@@ -17,6 +17,8 @@ use crate::spanned::Spanned;
 const MAX_CLIENT_CONN: u32 = 10_000;
 /// With the server connections, this stays below `LimitNOFILE` of `pgha-pgbouncer@.service`.
 const LARGEST_MAX_CLIENT_CONN: u32 = 200_000;
+/// Each has a unit name of its own.
+const MOST_PROCESSES: u32 = 4;
 const BUSY_ROLES: u32 = 2;
 const LARGEST_POOL_SIZE: u32 = 10_000;
 
@@ -65,12 +67,14 @@ pub(super) fn pooler(inventory: &Inventory, problems: &mut Problems) -> Option<P
         problems.at(owner.span(), title, "this name", "choose another owner, or remove [pooler]");
     }
     let max_client_conn = count(section.max_client_conn.as_ref(), "max_client_conn", LARGEST_MAX_CLIENT_CONN, problems);
+    let processes = count(section.processes.as_ref(), "processes", MOST_PROCESSES, problems);
     Some(Pooler {
         port: values::port(section.port.as_ref(), 6432, "pooler.port", problems),
         read_port: values::port(section.read_port.as_ref(), 6433, "pooler.read_port", problems),
         drain_port: values::port(section.drain_port.as_ref(), 6434, "pooler.drain_port", problems),
         drain_timeout: drain_timeout(section, problems),
         hold: None,
+        processes: processes.and_then(|it| it.try_into().ok()).unwrap_or(1),
         max_client_conn: max_client_conn.unwrap_or(MAX_CLIENT_CONN),
         pool_size: count(section.pool_size.as_ref(), "pool_size", LARGEST_POOL_SIZE, problems),
         read_pool_size: count(section.read_pool_size.as_ref(), "read_pool_size", LARGEST_POOL_SIZE, problems),

@@ -35,6 +35,7 @@ const BY_VERSION: &[(u8, &str)] = &[
     (16, "pooled_isolation::"),
     (16, "pooled_sessions::a_read_only_session"),
     (16, "pooled_sessions::new_clients"),
+    (16, "pooler::all_processes"),
     (16, "quarantine::"),
     (16, "readiness::a_backup_that_cannot_be_restored"),
     (16, "restore::a_copy_ends_before"),

@@ -27,7 +27,11 @@ const IGNORED_PARAMETER: &str = "extra_float_digits";
 
 #[derive(Serialize)]
 struct Values<'a> {
-    instance: &'a str,
+    instance: String,
+    /// Its number among the `peers`.
+    process: u8,
+    /// The instance names of the processes that share its port, if there are several.
+    peers: Vec<String>,
     port: u16,
     ipv6: bool,
     /// HAProxy's port for this process.
@@ -60,7 +64,12 @@ struct Values<'a> {
     settings: Vec<String>,
 }
 
-pub(super) fn render(context: &HostContext<'_>, pooler: &Pooler, instance: Instance) -> Result<String, RenderError> {
+pub(super) fn render(
+    context: &HostContext<'_>,
+    pooler: &Pooler,
+    instance: Instance,
+    process: u8,
+) -> Result<String, RenderError> {
     let (cluster, all) = (context.cluster, context.all);
     let (tls, modern) = (cluster.tls, is_modern(context.facts));
     let (relay_port, lifetime) = match instance {
@@ -71,7 +80,9 @@ pub(super) fn render(context: &HostContext<'_>, pooler: &Pooler, instance: Insta
     let session_pooling = pooling.is_session && !pooling.is_postponed(context.blueprint, context.facts, all);
     let reset = Reset { cluster, pooler, facts: context.facts, all }.options().filter(|_| !session_pooling);
     PGBOUNCER_INI.render(&Values {
-        instance: instance.name(),
+        instance: instance.name(process),
+        process,
+        peers: (1..=pooler.processes).filter(|_| pooler.processes > 1).map(|peer| instance.name(peer)).collect(),
         port: instance.port(pooler),
         ipv6: context.listens_on_ipv6(),
         relay_port,

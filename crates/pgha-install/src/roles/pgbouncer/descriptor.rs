@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use pgha_inventory::Role;
 use pgha_inventory::model::{Cluster, Host};
 
-use super::names::{CERTIFICATE, CERTIFICATE_FILE, Instance, PACKAGE, READ_UNIT, USERS_FILE, WRITE_UNIT};
+use super::names::{CERTIFICATE, CERTIFICATE_FILE, Instance, PACKAGE, READ_UNIT, UNITS, USERS_FILE, WRITE_UNIT};
 use super::program::PROGRAM;
 use super::version::all_modern;
 use super::{config, lookup, preflight, resources};
@@ -20,7 +20,21 @@ use crate::roles::descriptor::{
 use crate::roles::steps::{Phase, StepBuilder};
 use crate::roles::template::RenderError;
 
-const SERVICES: &[Service] = &[Service::new(WRITE_UNIT, Phase::Services), Service::new(READ_UNIT, Phase::Services)];
+const SERVICES: &[Service] = &[
+    Service::new(WRITE_UNIT, Phase::Services),
+    Service::new(READ_UNIT, Phase::Services),
+    optional(UNITS[0][1]),
+    optional(UNITS[0][2]),
+    optional(UNITS[0][3]),
+    optional(UNITS[1][1]),
+    optional(UNITS[1][2]),
+    optional(UNITS[1][3]),
+];
+
+/// A further process. If one that should run does not, the primary reports `pooler_unreachable`.
+const fn optional(unit: &'static str) -> Service {
+    Service { in_status: |_, _| false, ..Service::new(unit, Phase::Services) }
+}
 
 const CREDENTIAL_FILES: &[(Credential, &str)] = &[
     (Credential::Settings(config::read_secrets), USERS_FILE),
@@ -132,7 +146,7 @@ impl Restarts for Pgbouncer {
                  the connections of its clients"
                     .to_owned(),
             ),
-            Interruption::Restart(unit @ (WRITE_UNIT | READ_UNIT)) => {
+            Interruption::Restart(unit) if UNITS.as_flattened().contains(&unit) => {
                 Some(format!("a restart of {unit} closes the connections of its clients"))
             }
             _ => None,

@@ -9,6 +9,11 @@ pub(crate) const PACKAGE: &str = "pgbouncer";
 pub(super) const USER: &str = "pgha-pgbouncer";
 pub(crate) const WRITE_UNIT: &str = "pgha-pgbouncer@write.service";
 pub(crate) const READ_UNIT: &str = "pgha-pgbouncer@read.service";
+/// The units of all processes that each port can have.
+pub(super) const UNITS: [[&str; 4]; 2] = [
+    [WRITE_UNIT, "pgha-pgbouncer@write2.service", "pgha-pgbouncer@write3.service", "pgha-pgbouncer@write4.service"],
+    [READ_UNIT, "pgha-pgbouncer@read2.service", "pgha-pgbouncer@read3.service", "pgha-pgbouncer@read4.service"],
+];
 
 pub(super) const DIRECTORY: &str = "/etc/pgha/pgbouncer";
 pub(super) const HBA_FILE: &str = "/etc/pgha/pgbouncer/hba.conf";
@@ -28,7 +33,7 @@ pub(crate) const CERTIFICATE: CertificateKind = CertificateKind {
     address_names: AddressNames::Never,
 };
 
-/// One of the two PgBouncer processes of a balancer. A process listens on only one port.
+/// One of the two poolers of a balancer. A process listens on only one port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Instance {
     Write,
@@ -38,31 +43,35 @@ pub(crate) enum Instance {
 impl Instance {
     pub(crate) const ALL: [Self; 2] = [Self::Write, Self::Read];
 
-    /// The instance name of its unit.
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Self::Write => "write",
-            Self::Read => "read",
-        }
+    /// The instance name in the unit of a process, which is numbered from 1.
+    pub(super) fn name(self, process: u8) -> String {
+        let name = if self == Self::Write { "write" } else { "read" };
+        if process == 1 { name.to_owned() } else { format!("{name}{process}") }
     }
 
+    /// The numbers and units of its processes.
+    pub(super) fn processes(self, pooler: &Pooler) -> impl Iterator<Item = (u8, &'static str)> + use<> {
+        (1..=pooler.processes).zip(UNITS[self as usize])
+    }
+
+    /// That of its first process.
     pub(super) fn unit(self) -> &'static str {
-        match self {
-            Self::Write => WRITE_UNIT,
-            Self::Read => READ_UNIT,
-        }
+        UNITS[self as usize][0]
     }
 
+    /// That of its first process.
     pub(super) fn config_file(self) -> String {
-        format!("{DIRECTORY}/{}.ini", self.name())
+        self.config_file_of(1)
     }
 
-    /// The most server connections to one database, if the operator has chosen a number.
+    pub(super) fn config_file_of(self, process: u8) -> String {
+        format!("{DIRECTORY}/{}.ini", self.name(process))
+    }
+
+    /// The most server connections of one process to one database, if the operator has chosen a number.
     pub(super) fn database_limit(self, pooler: &Pooler) -> Option<u32> {
-        match self {
-            Self::Write => pooler.pool_size,
-            Self::Read => pooler.read_pool_size,
-        }
+        let limit = if self == Self::Write { pooler.pool_size } else { pooler.read_pool_size };
+        limit.map(|limit| (limit / u32::from(pooler.processes)).max(1))
     }
 
     /// The port for its clients.

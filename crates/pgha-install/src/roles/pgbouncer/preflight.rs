@@ -19,6 +19,13 @@ pub(super) fn check(cluster: &Cluster, pooler: &Pooler, all: &BTreeMap<String, F
     findings.remarks.extend(old_version(cluster, all));
     findings.remarks.extend(defects(cluster, all));
     check_pooling(cluster, pooler, all, findings);
+    if pooler.processes > 1 && old_version(cluster, all).is_some() {
+        findings.refusals.push(Refusal {
+            host: None,
+            what: format!("pooler.processes needs PgBouncer {}, or cancel requests would get lost", Version::MODERN),
+            help: "remove the key, or upgrade the package pgbouncer on all balancers".to_owned(),
+        });
+    }
     let limits = hba::limits(Addresses { cluster, all });
     findings.remarks.extend(limits.stricter.iter().map(|limit| format!("postgres.hba: {limit}")));
     findings.refusals.extend(limits.weaker.iter().map(|limit| Refusal {

@@ -1,9 +1,13 @@
 //! The files and units of a pooler.
 
+use std::iter::repeat;
+
 use pgha_inventory::Pooler;
 
 use super::lookup::login_role;
-use super::names::{CA_FILE, CERTIFICATE, CERTIFICATE_FILE, DIRECTORY, HBA_FILE, Instance, USER, USERS_FILE};
+use super::names::{
+    CA_FILE, CERTIFICATE, CERTIFICATE_FILE, DIRECTORY, HBA_FILE, Instance, USER, USERS_FILE, WRITE_UNIT,
+};
 use super::pooling::Pooling;
 use super::{config, hba};
 use crate::credentials::pki::Pair;
@@ -50,22 +54,23 @@ pub(super) fn add(context: &HostContext<'_>, pooler: &Pooler, steps: &mut StepBu
     steps.file(reload.owned(0o755, "root", "root"));
     steps.file(File::public(UNIT_FILE, SERVICE.render_for(context.host.platform())?));
     let disturbance = pooling.disturbance(context.cluster, context.facts, context.all);
-    for instance in Instance::ALL {
-        let path = instance.config_file();
-        let text = config::render(context, pooler, instance)?;
+    for (instance, (process, name)) in Instance::ALL.into_iter().flat_map(|it| repeat(it).zip(it.processes(pooler))) {
+        let path = instance.config_file_of(process);
+        let text = config::render(context, pooler, instance, process)?;
         // Only a modern version has this line.
         let tracked = text.lines().find_map(|line| line.strip_prefix("track_extra_parameters = "));
         let tracked = tracked.map(|names| names.replace(' ', ""));
-        steps.file(own(&path, text).disturbs(disturbance.clone().filter(|_| instance == Instance::Write)));
+        steps.file(own(&path, text).disturbs(disturbance.clone().filter(|_| name == WRITE_UNIT)));
         // A reload cannot change the sockets or the tracked parameters, and a process that predates its package's upgrade refuses
         // newer settings.
         let families = if context.listens_on_ipv6() { "-ipv6" } else { "" };
-        let fixed = format!("{}-{}{families}", instance.port(pooler), tracked.as_deref().unwrap_or("1.18"));
-        let unit = Unit::new(instance.unit())
+        let shared = if pooler.processes > 1 { "-shared" } else { "" };
+        let fixed = format!("{}-{}{families}{shared}", instance.port(pooler), tracked.as_deref().unwrap_or("1.18"));
+        let unit = Unit::new(name)
             .restart_on([UNIT_FILE])
             .restart_on_part(format!("{path} (port and version)"), fixed)
             .reload_on([path.as_str(), HBA_FILE, USERS_FILE, CERTIFICATE_FILE, CA_FILE])
-            .restart_impact(format!("a restart of {} closes the connections of its clients", instance.unit()));
+            .restart_impact(format!("a restart of {name} closes the connections of its clients"));
         steps.add(Phase::Services, unit);
     }
     Ok(())

@@ -22,10 +22,10 @@ pub(super) fn initial_pool_size(cluster: &Cluster, pooler: &Pooler, instance: In
     // Those of both sites connect to the one primary.
     let balancers = u32::try_from(cluster.at_both_sites(Role::Haproxy).count()).unwrap_or(u32::MAX).max(1);
     let pooled = max_connections.saturating_sub(RESERVED.max(max_connections / 5));
-    let per_balancer = (pooled / balancers).saturating_sub(2 * AUTH_CONNECTIONS);
+    let per_pair = (pooled / balancers / u32::from(pooler.processes)).saturating_sub(2 * AUTH_CONNECTIONS);
     let share = match instance {
-        Instance::Write => per_balancer - per_balancer / 3,
-        Instance::Read => per_balancer / 3,
+        Instance::Write => per_pair - per_pair / 3,
+        Instance::Read => per_pair / 3,
     };
     let share = share.min(instance.database_limit(pooler).unwrap_or(u32::MAX));
     ((share - share.div_ceil(8)) / pooler.busy_roles).max(1)

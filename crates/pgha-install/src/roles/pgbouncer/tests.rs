@@ -162,6 +162,7 @@ fn invalid_sections_are_refused() {
         ("[pooler]\nport = 5432", "two services use port 5432"),
         ("[pooler]\nread_port = 6434", "two services use port 6434"),
         ("[pooler]\nroles = []", "invalid pooler.roles"),
+        ("[pooler]\nprocesses = 5", "pooler.processes is out of range"),
         ("[pooler]\nbusy_roles = 0", "pooler.busy_roles is out of range"),
         ("[pooler]\nsession_databases = ['*']", "invalid name in pooler.session_databases"),
         ("[pooler]\nsession_databases = ['pgbouncer']", "invalid name in pooler.session_databases"),
@@ -373,6 +374,30 @@ fn pgbouncer_resets_until_every_server_has_the_library() {
             assert_eq!(left_for_later(&blueprint("[pooler]"), &all).is_some(), !by_library);
         }
     }
+}
+
+#[test]
+fn several_processes_are_peers_and_divide_the_connections() {
+    let keys = "[pooler]\nprocesses = 2\npool_size = 40";
+    let (one, two) = (files(&blueprint("[pooler]"), 1, DEBIAN_13), files(&blueprint(keys), 1, DEBIAN_13));
+    let number = |ini: &str, key: &str| ini.lines().find_map(|line| line.strip_prefix(key)?.parse::<u32>().ok());
+    for instance in Instance::ALL {
+        let alone = &one[&instance.config_file()];
+        assert!(!alone.contains("peer") && !one.contains_key(&instance.config_file_of(2)), "{alone}");
+        for process in [1, 2] {
+            let ini = &two[&instance.config_file_of(process)];
+            assert_eq!(number(ini, "peer_id = "), Some(process.into()));
+            let directory = format!("/run/pgha-pgbouncer-{}", instance.name(process));
+            assert!(ini.contains(&format!("\n{process} = host={directory} ")), "{ini}");
+            assert!(ini.contains(&format!("\nunix_socket_dir = {directory}\n")), "{ini}");
+            let size = |ini: &str| number(ini, "default_pool_size = ").unwrap();
+            assert!(2 * size(ini) <= size(alone), "{ini}");
+        }
+    }
+    assert_eq!(number(&two[&Instance::Write.config_file()], "max_db_connections = "), Some(20));
+    let agent = Config::parse(&files(&blueprint(keys), 0, DEBIAN_13)[CONFIG]).unwrap();
+    assert!(agent.pooler.unwrap().balancers.iter().all(|host| host.processes == 2));
+    assert_eq!([DEBIAN_12, DEBIAN_13].map(|version| findings(keys, &facts(version)).refusals.len()), [1, 0]);
 }
 
 #[test]

@@ -250,6 +250,7 @@ fn pooler(cluster: &Cluster) -> Option<Pooler> {
         write: host.endpoint(pooler.port),
         read: host.endpoint(pooler.read_port),
         drain: host.endpoint(pooler.drain_port),
+        processes: pooler.processes,
     });
     let drain_timeout_ms = pooler.drain_timeout.and_then(|timeout| timeout.as_millis().try_into().ok());
     Some(Pooler { drain_timeout_ms, balancers: balancers.collect() })
