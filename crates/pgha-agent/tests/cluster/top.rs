@@ -75,7 +75,8 @@ async fn who_blocks_whom_is_answered_although_the_waiters_hold_every_connection(
         assert_eq!(reader.blocked_by, [migration.pid]);
         assert_eq!(reader.wait.as_deref(), Some("Lock:relation"));
     }
-    assert_eq!(activity.sessions.len(), readers + 2, "it lists pgha's own sessions: {activity:?}");
+    let of_roles = activity.sessions.iter().filter(|session| session.user.is_some());
+    assert_eq!(of_roles.count(), readers + 2, "it lists pgha's own sessions: {activity:?}");
     assert_eq!(world.member(&primary).probe("/primary").await, Some(200), "{}", world.logs());
 
     let anonymous = Client::new(world.member(&primary).client().address()).unwrap();

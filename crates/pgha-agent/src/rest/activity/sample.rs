@@ -46,14 +46,16 @@ pub(super) async fn take(connection: &mut Connection) -> Result<Activity, QueryE
     Ok(activity)
 }
 
-/// The agent's own are not tracked. Those of pgha's other roles are left out here.
+/// The agent's own are not tracked. Those of pgha's other roles, and of slot synchronization, are left out here.
 async fn statements(connection: &mut Connection, schema: &str) -> Result<Vec<Statement>, QueryError> {
     let sql = format!(
         "SELECT coalesce(json_agg(s ORDER BY total_ms DESC), '[]') FROM ( \
            SELECT queryid::text AS id, rolname AS \"user\", datname AS database, sum(calls) AS calls, sum(rows) AS rows, \
                   sum(total_exec_time) AS total_ms, coalesce(min(left(query, {STATEMENT_LENGTH})), '') AS query \
              FROM {schema}.pg_stat_statements(true) JOIN pg_roles r ON r.oid = userid JOIN pg_database d ON d.oid = dbid \
-            WHERE calls > 0 AND rolname !~ '^pgha_(exporter|pooler|rewind)' GROUP BY queryid, rolname, datname) AS s"
+            WHERE calls > 0 AND rolname !~ '^pgha_(exporter|pooler|rewind)' \
+              AND NOT (rolreplication AND NOT rolsuper AND datname = 'postgres') \
+            GROUP BY queryid, rolname, datname) AS s"
     );
     json(connection, &sql).await
 }
