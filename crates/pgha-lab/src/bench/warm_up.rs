@@ -3,6 +3,7 @@
 use std::{
     fs,
     path::PathBuf,
+    process::Command,
     thread,
     time::{Duration, Instant},
 };
@@ -16,6 +17,7 @@ use crate::{
     faults::{Software, await_separation, lose_power},
     median::median,
     netns,
+    sql::Server,
     wait::until,
     workload::load,
 };
@@ -92,7 +94,7 @@ impl WarmUp {
             let command = scope.spawn(|| software.switch_over(&operator, &primary, &sync));
             let (mut rates, mut served) = (Vec::new(), begun);
             while !command.is_finished()
-                && let Some(rate) = readers.run(&primary, &OFFERED)?
+                && let Ok(rate) = readers.run(&primary, &OFFERED)?
             {
                 rates.push(rate);
                 served = Instant::now();
@@ -142,7 +144,7 @@ impl WarmUp {
 /// Limits a standby, and drops its tables from the page cache, as a reboot or a long time of other I/O would.
 fn cool(cluster: &Cluster<'_>, software: &Software, name: &str) -> Result<()> {
     let (host, data) = (cluster.host(name)?, (software.data)());
-    cluster.ask(name, "checkpoint")?;
+    server(cluster, &host).query("checkpoint", COMPLETE)?;
     host.run(&format!(
         "sync --file-system {data} && find {data}/base -type f -size +1M -exec dd if={{}} iflag=nocache count=0 status=none ';'"
     ))?;
@@ -150,7 +152,18 @@ fn cool(cluster: &Cluster<'_>, software: &Software, name: &str) -> Result<()> {
     cgroup::limit(&cgroup::of(&host.node), &host.pids(&Target::Everything)?, device.trim(), LIMITS)
 }
 
-/// pgbench, connected directly to a member if that is the primary.
+fn server(cluster: &Cluster<'_>, host: &Host) -> Server {
+    cluster.balancer.at((host.address(), 5432).into())
+}
+
+/// It connects only to a primary.
+fn pgbench(server: &Server) -> Command {
+    let mut pgbench = server.program(load::PROGRAM);
+    pgbench.env("PGDATABASE", &server.database).env("PGTARGETSESSIONATTRS", "primary");
+    pgbench
+}
+
+/// The workload, which connects directly to a member.
 struct Readers<'a> {
     cluster: &'a Cluster<'a>,
     script: PathBuf,
@@ -161,9 +174,10 @@ impl<'a> Readers<'a> {
     fn create(cluster: &'a Cluster<'a>, primary: &str) -> Result<Self> {
         let readers = Self { cluster, script: cluster.lab.controller_directory()?.join("warm-up.sql") };
         fs::write(&readers.script, SCRIPT).map_err(Error::io("writing", &readers.script))?;
-        let mut create = readers.pgbench(&cluster.host(primary)?);
+        let primary = server(cluster, &cluster.host(primary)?);
+        let mut create = pgbench(&primary);
         netns::within(|| command::run(create.args(TABLES)))??;
-        cluster.ask(primary, "checkpoint; create table loaded ()")?;
+        primary.query("checkpoint; create table loaded ()", COMPLETE)?;
         for name in DATABASES {
             until("the replay of the tables", COMPLETE, || {
                 thread::sleep(Duration::from_millis(200));
@@ -173,23 +187,16 @@ impl<'a> Readers<'a> {
         Ok(readers)
     }
 
-    fn pgbench(&self, host: &Host) -> std::process::Command {
-        let server = self.cluster.balancer.at((host.address(), 5432).into());
-        let mut pgbench = server.program(load::PROGRAM);
-        pgbench.env("PGDATABASE", &server.database).env("PGTARGETSESSIONATTRS", "primary");
-        pgbench
-    }
-
-    /// The rate of one run; `None` if a client could not connect, or lost its connection.
-    fn run(&self, member: &str, options: &[&str]) -> Result<Option<f64>> {
-        let mut pgbench = self.pgbench(&self.cluster.host(member)?);
+    /// The rate of one run, or why a client could not connect, or lost its connection.
+    fn run(&self, member: &str, options: &[&str]) -> Result<Result<f64, String>> {
+        let mut pgbench = pgbench(&server(self.cluster, &self.cluster.host(member)?));
         pgbench.args(["--no-vacuum", "--protocol=prepared", "--client=8", "--file"]).arg(&self.script).args(options);
         let output = netns::within(|| command::capture(&mut pgbench))??;
-        Ok(load::rate(&output.stdout).filter(|_| output.success()))
+        Ok(load::rate(&output.stdout).filter(|_| output.success()).ok_or(output.stderr))
     }
 
     fn rate(&self, primary: &str, options: &[&str]) -> Result<f64> {
-        self.run(primary, options)?.ok_or_else(|| Error::State(format!("pgbench failed on {primary}")))
+        self.run(primary, options)?.map_err(|why| Error::State(format!("pgbench failed on {primary}: {why}")))
     }
 
     /// Runs until `standby` is as warm as it gets. Returns the rate, and the time if it has prewarmed.
@@ -229,8 +236,8 @@ impl<'a> Readers<'a> {
         let mut runs: Vec<(f64, f64)> = Vec::new();
         let seconds = until("90% of the throughput", SLOWEST, || {
             match self.run(successor, &OFFERED)? {
-                Some(rate) => runs.push((since.elapsed().as_secs_f64() - 1.0, rate)),
-                None => thread::sleep(Duration::from_millis(50)),
+                Ok(rate) => runs.push((since.elapsed().as_secs_f64() - 1.0, rate)),
+                Err(why) => return Ok(Err(why)),
             }
             let is_back = |(_, rate): &(f64, f64)| *rate >= 0.9 * baseline;
             Ok(match runs.last_chunk::<3>() {
