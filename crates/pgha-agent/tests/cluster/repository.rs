@@ -118,7 +118,8 @@ pub(crate) fn ask<T: DeserializeOwned>(
     arguments: &[String],
 ) -> Result<T, Refusal> {
     let output = command(member, subcommand).args(arguments).output().unwrap();
-    serde_json::from_slice::<Answer<T>>(&output.stdout).unwrap_or_else(|_| panic!("{output:?}")).into()
+    let answer = output.stdout.trim_ascii().rsplit(|byte| *byte == b'\n').next().unwrap();
+    serde_json::from_slice::<Answer<T>>(answer).unwrap_or_else(|_| panic!("{output:?}")).into()
 }
 
 /// Starts what the unit `pgha-restore` runs.

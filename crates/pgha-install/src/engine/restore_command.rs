@@ -95,10 +95,15 @@ pub(crate) async fn plan_copy(
 }
 
 /// Searches the archive for the last drop of a database.
-pub(crate) async fn find_drop(remote: &Remote<'_>, step: &str, database: &str) -> Result<DatabaseDrop, Failure> {
-    run_restore(remote, step, &command(&["find-drop", &format!("--database={database}")]))
-        .await?
-        .map_err(|refusal| refusal_failure(remote, step, &refusal))
+pub(crate) async fn find_drop(
+    remote: &Remote<'_>,
+    step: &str,
+    database: &str,
+    on_progress: impl Fn(&str),
+) -> Result<DatabaseDrop, Failure> {
+    let script = command(&["find-drop", &format!("--database={database}")]);
+    let output = remote.run_streaming(step, &script, WORK_TIMEOUT, on_progress).await?;
+    parse_answer(remote, step, &output)?.map_err(|refusal| refusal_failure(remote, step, &refusal))
 }
 
 /// Starts or resumes the work on a copy. For one in place, it stops the member first.

@@ -1,8 +1,10 @@
 //! `pgha-agent restore find-drop`: searches the archive, from its end backwards, for the last drop of a database.
+//!
+//! Lines of progress precede its answer.
 
-use std::fs;
+use std::fs::Permissions;
+use std::io::{self, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
@@ -26,14 +28,8 @@ const PARALLEL: usize = 4;
 
 pub(super) async fn find(config: &Config, name: &str) -> anyhow::Result<DatabaseDrop> {
     let (listing, spans) = archived(config).await?;
-    // A search that was killed has left its segments here.
-    let directory = config.postgres.data_dir.with_added_extension("search");
     for span in spans.iter().rev() {
-        files::remove(&directory)?;
-        fs::create_dir(&directory).and_then(|()| fs::set_permissions(&directory, fs::Permissions::from_mode(0o700)))?;
-        let found = search(config, &listing, span, name, &directory).await;
-        files::remove(&directory)?;
-        if let Some(found) = found? {
+        if let Some(found) = Box::pin(search(config, &listing, span, name)).await? {
             return Ok(found);
         }
     }
@@ -67,19 +63,21 @@ async fn archived(config: &Config) -> anyhow::Result<(Listing, Vec<Span>)> {
 }
 
 /// All segments get the name of one timeline. Each is kept while the one before it is read, whose last record may end in it.
-async fn search(
-    config: &Config,
-    listing: &Listing,
-    span: &Span,
-    name: &str,
-    directory: &Path,
-) -> anyhow::Result<Option<DatabaseDrop>> {
+async fn search(config: &Config, listing: &Listing, span: &Span, name: &str) -> anyhow::Result<Option<DatabaseDrop>> {
+    let home = config.postgres.data_dir.parent().context("the data directory has no parent")?;
+    let temporary =
+        tempfile::Builder::new().prefix("pgha-search-").permissions(Permissions::from_mode(0o700)).tempdir_in(home)?;
+    let directory = temporary.path();
     let (branch, size) = (&listing.current_branch(), listing.segment_size);
     let local = |number: u64| Segment::of(branch.timeline, Lsn(number * size.bytes()), size);
     let path = |number: u64| directory.join(local(number).to_string());
     let provide = async |number: u64| {
-        let archived = branch.segment_at(local(number).start(size), size).to_string();
-        let fetched = fetch(config, &archived, &path(number)).await?;
+        let archived = branch.segment_at(local(number).start(size), size);
+        if let Some(at) = listing.repositories.iter().find_map(|repository| repository.segments.get(&archived)) {
+            // This fails once the installer has gone, which ends the search.
+            writeln!(io::stdout(), "reading the WAL of {}", format_time(*at))?;
+        }
+        let fetched = fetch(config, &archived.to_string(), &path(number)).await?;
         ensure!(fetched == Fetched::Found, "the segment {archived} is not readable in the archive; use --time");
         anyhow::Ok(number)
     };

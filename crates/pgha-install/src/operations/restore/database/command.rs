@@ -1,6 +1,6 @@
 //! The steps of `restore --database`: find the target, ask, restore a side copy, and transfer the database.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -135,7 +135,13 @@ impl<'a> Restore<'a> {
             Some(member) => member.remote,
             None => find_primary(self.members, FIND).await?,
         };
-        let DatabaseDrop { lsn, time } = self.hosts.timed_step(remote, FIND, find_drop(remote, FIND, name)).await?;
+        let progress = RefCell::new("waiting for the primary to archive its WAL".to_owned());
+        let search = async {
+            let work = find_drop(remote, FIND, name, |line| *progress.borrow_mut() = String::from(line));
+            let found = unless_interrupted(self.hosts, remote, FIND, || progress.borrow().clone(), work).await;
+            found.unwrap_or_else(|| Err(remote.failure(FIND, "interrupted")))
+        };
+        let DatabaseDrop { lsn, time } = self.hosts.timed_step(remote, FIND, search).await?;
         let time = time.map(|time| format!(", at about {}", format_time(time))).unwrap_or_default();
         self.hosts.remark(format!("the last drop of the database {} began at LSN {lsn}{time}", Name(name)));
         Ok(Request { exclusive: true, ..Request::to(Target::Lsn(lsn)) })
