@@ -129,6 +129,11 @@ impl Plan {
             + self.database.changes()
     }
 
+    /// Whether it changes more than the inventory's roles and databases, which cannot affect archiving or ZooKeeper.
+    pub(crate) fn changes_services(&self) -> bool {
+        self.changes() > self.database.objects.len()
+    }
+
     /// The number of changes on one host.
     pub(crate) fn changes_on(&self, host: &str) -> usize {
         self.all().filter(|plan| plan.host == host).map(|plan| plan.items.len()).sum()

@@ -408,7 +408,7 @@ async fn an_owner_a_newer_extension_and_the_search_path_stay() {
         let Statement::Script(sql) = &mut changes[0].statement else { panic!("{changes:?}") };
         *sql = "CREATE TABLE s.seen AS SELECT reset_val FROM pg_settings WHERE name = 'search_path'".to_owned();
         let cluster = cluster(keys);
-        it.objects(&cluster, &it.secrets(&cluster)).apply(&changes[0]).await.unwrap();
+        it.objects(&cluster, &it.secrets(&cluster)).apply(&changes[..1], |_| {}).await.unwrap();
         assert_eq!(it.sql("shop", "TABLE s.seen").await, "\"$user\", public");
     })
     .await;

@@ -8,10 +8,10 @@ use crate::host::remote::{Remote, archive_hosts};
 use crate::output::event::Failure;
 use crate::roles::seed;
 
-/// Returns whether archiving was checked. Only a run with changes forces a WAL switch: through `pgbackrest check`, or else directly.
+/// Returns whether archiving was checked. Only a change of services forces a WAL switch: through `pgbackrest check`, or else directly.
 pub(super) async fn verify_archive(run: &Run<'_>, primary: &Remote<'_>) -> Result<bool, Failure> {
     let cluster = &run.blueprint.cluster;
-    let mut switch_wal = run.plan.changes() > 0;
+    let mut switch_wal = run.plan.changes_services();
     let (mut repositories, unreachable) = archive_hosts(cluster, run.remotes);
     repositories.retain(|remote| seed::awaited(cluster, run.facts, remote.host).is_none());
     for host in &unreachable {

@@ -25,7 +25,7 @@ pub(crate) async fn verify(run: &Run<'_>, primary: &Remote<'_>) -> Result<(), Ou
         if run.member(primary, true).await.map_err(|failure| run.fail(failure))? != MemberRole::Primary {
             let mut results = Box::pin(verify_standby_cluster(run, primary)).await;
             for member in run.members() {
-                let warnings = member_warnings(member, run.plan.changes() > 0).await;
+                let warnings = member_warnings(member, run.plan.changes_services()).await;
                 results.push(warnings.map(|warnings| report_warnings(run, member, &warnings, false)));
             }
             return run.judge(&results);
@@ -38,7 +38,7 @@ pub(crate) async fn verify(run: &Run<'_>, primary: &Remote<'_>) -> Result<(), Ou
     let plural = if standbys == 1 { "" } else { "s" };
     run.verified(format!("{} is the primary, with {standbys} standby{plural}", primary.name()));
     let balancers = run.balancers();
-    let has_changes = run.plan.changes() > 0;
+    let has_changes = run.plan.changes_services();
     let (mut results, members, archive, virtual_ip) = tokio::join!(
         join_all(balancers.map(|balancer| verify_balancer(run, balancer, primary, standbys > 0))),
         join_all(run.members().map(|member| member_warnings(member, has_changes))),
