@@ -96,7 +96,7 @@ fn rest_bodies() {
     assert_eq!(primary.xlog, Some(Xlog::Primary { location: Lsn(67_395_656) }));
     golden!(
         PghaStatus,
-        r#"{"name":"db1","version":"0.1.0","reason":"holds the lease","code":"lead","since":"2026-01-01T10:00:00+00:00","epoch":7,"lease_ms":4321,"watchdog":"armed","timeline":2,"position":67395656,"position_complete":true,"detached":true,"looked_ms_ago":12,"can_lead":true,"zookeeper":{"servers":[{"address":"10.0.0.1:2181","state":"serving","mode":"follower","latency_ms":1,"connected":true},{"address":"10.0.0.2:2181","state":"unreachable","connected":false,"error":"no answer within 500ms"}],"slowest_ms":9,"margin_ms":2500}}"#
+        r#"{"name":"db1","version":"0.1.0","reason":"holds the lease","code":"lead","since":"2026-01-01T10:00:00+00:00","epoch":7,"lease_ms":4321,"watchdog":"armed","timeline":2,"position":67395656,"position_complete":true,"detached":true,"looked_ms_ago":12,"can_lead":true,"vitals":{"blocked":null,"horizon":null,"wraparound":[],"disks":[]},"zookeeper":{"servers":[{"address":"10.0.0.1:2181","state":"serving","mode":"follower","latency_ms":1,"connected":true},{"address":"10.0.0.2:2181","state":"unreachable","connected":false,"error":"no answer within 500ms"}],"slowest_ms":9,"margin_ms":2500}}"#
     );
     golden!(FailsafeBody, r#"{"name":"db1","conn_url":"postgres://a/","api_url":"http://a/","slots":{"db2":5}}"#);
 }
