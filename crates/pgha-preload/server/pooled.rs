@@ -15,7 +15,8 @@ const MOST_PARAMETERS: usize = 16;
 
 /// What the pooler tracks.
 struct Tracked {
-    parameters: Vec<CString>,
+    /// Each with whether the pooler has been told of a change. Otherwise it assumes the default.
+    parameters: Vec<(CString, AtomicBool)>,
     statements: bool,
 }
 
@@ -52,6 +53,11 @@ pub(crate) fn message(kind: u8, body: &[u8]) {
             postgres::fail_without_unnamed_statement();
         }
         b'C' => replan_for_other_literals(),
+        b'S' => {
+            for (name, is_changed) in &tracked.parameters {
+                is_changed.fetch_or(body.starts_with(name.as_bytes_with_nul()), Relaxed);
+            }
+        }
         // The client's transaction is over, so this error is not for it.
         b'E' if IS_RESETTING.swap(false, Relaxed) => postgres::exit("pgha cannot reset this pooled session"),
         b'E' if tracked.statements && body.split(|byte| *byte == 0).any(|it| it == b"RRevalidateCachedQuery") => {
@@ -81,8 +87,7 @@ fn recognize(kind: u8) {
 fn parse(query: &str) -> Option<Tracked> {
     let names = query.strip_prefix(POOLED_QUERY)?.split(' ');
     let statements = names.clone().any(|name| name == POOLED_STATEMENTS);
-    // The pooler does not learn of a change to any other parameter.
-    let parameters = names.filter_map(|name| CString::new(name).ok()).filter(|name| postgres::is_reported(name));
+    let parameters = names.filter_map(|name| CString::new(name).ok()).map(|name| (name, AtomicBool::new(false)));
     Some(Tracked { parameters: parameters.collect(), statements })
 }
 
@@ -90,15 +95,15 @@ fn reset(tracked: &Tracked) {
     IS_RESETTING.store(true, Relaxed);
     postgres::without_cancel(|| {
         let mut kept = [None; MOST_PARAMETERS];
-        for (value, name) in kept.iter_mut().zip(&tracked.parameters) {
-            *value = postgres::copy_setting(name);
+        for (value, (name, is_changed)) in kept.iter_mut().zip(&tracked.parameters) {
+            *value = is_changed.load(Relaxed).then(|| postgres::copy_setting(name)).flatten();
         }
         postgres::discard_in_memory(!tracked.statements);
         if NEEDS_TRANSACTION.load(Relaxed) {
             postgres::discard_in_transaction(tracked.statements);
             NEEDS_TRANSACTION.store(false, Relaxed);
         }
-        for (value, name) in kept.into_iter().zip(&tracked.parameters) {
+        for (value, (name, _)) in kept.into_iter().zip(&tracked.parameters) {
             if let Some(value) = value {
                 postgres::restore_setting(name, value);
             }

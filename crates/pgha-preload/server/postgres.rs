@@ -324,6 +324,8 @@ unsafe extern "C" {
     safe fn CacheRegisterSyscacheCallback(cache: c_int, callback: extern "C" fn(usize, c_int, u32), argument: usize);
     safe fn GetUserIdAndSecContext(user: &mut u32, context: &mut c_int);
     safe fn SetUserIdAndSecContext(user: u32, context: c_int);
+    safe fn GetSessionUserId() -> u32;
+    safe fn GetCurrentRoleId() -> u32;
     safe fn GetTempNamespaceState(schema: &mut u32, toast_schema: &mut u32);
     safe fn StartTransactionCommand();
     safe fn CommitTransactionCommand();
@@ -364,7 +366,6 @@ unsafe extern "C" {
     fn EmitErrorReport();
     fn CreateCommandTag(statement: Opaque) -> c_int;
     fn GetConfigOption(name: *const c_char, missing_ok: bool, restrict: bool) -> *const c_char;
-    fn GetConfigOptionFlags(name: *const c_char, missing_ok: bool) -> c_int;
     fn SetConfigOption(name: *const c_char, value: *const c_char, context: c_int, source: c_int);
     fn XLogBeginInsert();
     fn XLogRegisterData(data: *const u8, length: u32);
@@ -415,8 +416,6 @@ struct Layout {
     commits_wait: u8,
     /// The place of `walrcv_send` in `WalReceiverFunctionsType`.
     send_feedback: usize,
-    /// `GUC_REPORT`.
-    is_reported: c_int,
 }
 
 impl Layout {
@@ -428,8 +427,7 @@ impl Layout {
             18 | 19 => (0, 11),
             _ => return None,
         };
-        let commits_wait = if version % 10_000 >= status_has_flags_since { 2 } else { 1 };
-        Some(Self { commits_wait, send_feedback, is_reported: if version < 160_000 { 0x10 } else { 0x40 } })
+        Some(Self { commits_wait: if version % 10_000 >= status_has_flags_since { 2 } else { 1 }, send_feedback })
     }
 }
 
@@ -938,12 +936,6 @@ pub(crate) fn has_setting(name: &CStr, value: &[u8]) -> bool {
     with_parameter(name, |actual| Some(actual.to_bytes() == value)) == Some(true)
 }
 
-/// Whether the client is told of each change of this parameter.
-pub(crate) fn is_reported(name: &CStr) -> bool {
-    // SAFETY: the name is a string.
-    unsafe { GetConfigOptionFlags(name.as_ptr(), true) & server().layout.is_reported != 0 }
-}
-
 pub(crate) fn copy_setting(name: &CStr) -> Option<Text> {
     with_parameter(name, |value| Some(Text::new(value.to_bytes())))
 }
@@ -980,9 +972,14 @@ pub(crate) fn discard_plans() {
 /// The part of `DISCARD ALL` that needs no transaction, as PostgreSQL shows when it closes a portal or reloads its configuration.
 pub(crate) fn discard_in_memory(with_statements: bool) {
     const ADVISORY_LOCKS: u16 = 2;
+    static DEFAULT_ROLES: AtomicU64 = AtomicU64::new(0);
+    let roles = || u64::from(GetSessionUserId()) << 32 | u64::from(GetCurrentRoleId());
     PortalHashTableDeleteAll();
-    // It resets `role` too.
-    set(c"session_authorization", null());
+    if roles() != DEFAULT_ROLES.load(Relaxed) {
+        // It resets `role` too.
+        set(c"session_authorization", null());
+        DEFAULT_ROLES.store(roles(), Relaxed);
+    }
     ResetAllOptions();
     if with_statements {
         DropAllPreparedStatements();
