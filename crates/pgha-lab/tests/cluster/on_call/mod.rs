@@ -6,6 +6,7 @@ mod dropped_database;
 mod git;
 mod timeline;
 mod top;
+mod vitals;
 
 use pgha_lab::cluster::DATABASES;
 
@@ -18,6 +19,7 @@ pub(crate) fn group() -> Group {
     let sections = [
         Section::new("top", top::blocked_pooled_client),
         Section::new("exporter", top::exporter),
+        Section::new("vitals", vitals::why_and_status),
         Section::new("secrets", crate::install::secrets),
         Section::new("fresh-clone", git::fresh_clone),
         Section::new("dropped-database", dropped_database::restore_alone),
