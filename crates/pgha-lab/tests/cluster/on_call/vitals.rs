@@ -43,8 +43,8 @@ fn explained(site: &Site<'_>, host: &Host) -> Result<String> {
 }
 
 fn why(host: &Host, is_wanted: impl Fn(&str) -> bool) -> Result<String> {
-    until("the answer of why", LIMIT, || {
+    Ok(until("the answer of why", LIMIT, || {
         let text = host.run("pghactl why")?;
         Ok(if is_wanted(&text) { Ok(text) } else { Err(text) })
-    })
+    })?)
 }
