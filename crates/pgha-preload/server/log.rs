@@ -9,6 +9,9 @@ use std::sync::atomic::Ordering::Relaxed;
 /// How the `application_name` of pgha's own sessions begins.
 const OWN_APPLICATIONS: [&[u8]; 2] = [b" application_name=pgha", b" application_name=pgBackRest "];
 
+/// `postgres_exporter` logs in for each scrape, as an operating system user of its own.
+const EXPORTER: &[u8] = br#"connection authenticated: identity="pgha_exporter" method=peer "#;
+
 /// A text for the log, on the stack. A longer one is truncated.
 pub(crate) struct Line([u8; 8192]);
 
@@ -75,22 +78,24 @@ pub(crate) struct Logged<'a> {
 }
 
 impl<'a> Entry<'a> {
-    /// Whether it only records a login or logout of pgha itself, which no parameter can exempt. Of other sessions of the server's
-    /// own user, `connection authorized` and `disconnection` remain; before those, the application is unknown.
+    /// Whether it only records a login or logout of pgha itself, which no parameter can exempt. Other sessions on the Unix socket
+    /// lose the lines from before their application is known, but keep `connection authorized` and `disconnection`.
     pub(crate) fn is_own_session(self, is_local_owner: impl FnOnce() -> bool) -> bool {
         static IS_OWN: AtomicBool = AtomicBool::new(false);
         let has = |text: &&[u8]| self.message.windows(text.len()).any(|part| part == *text);
         match self.function {
             _ if !self.is_log => false,
             b"PerformAuthentication" => {
-                IS_OWN.store(OWN_APPLICATIONS.iter().any(has) && is_local_owner(), Relaxed);
+                IS_OWN.fetch_or(OWN_APPLICATIONS.iter().any(has) && is_local_owner(), Relaxed);
                 IS_OWN.load(Relaxed)
             }
             b"log_disconnections" => IS_OWN.load(Relaxed),
-            _ => {
-                let is_early = [&b"connection received:"[..], b"connection authenticated:"];
-                is_early.iter().any(|start| self.format.starts_with(start)) && is_local_owner()
+            _ if self.format.starts_with(b"connection authenticated:") => {
+                IS_OWN.store(self.message.starts_with(EXPORTER), Relaxed);
+                IS_OWN.load(Relaxed) || is_local_owner()
             }
+            // Any other socket has a port.
+            _ => self.format == b"connection received: host=%s",
         }
     }
 

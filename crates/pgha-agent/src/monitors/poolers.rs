@@ -3,6 +3,7 @@
 //! The primary checks periodically. Any member checks once when its agent starts, and after it has tried to stop PostgreSQL.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
@@ -19,6 +20,10 @@ use crate::pooler::{Console, DrainService, Logins};
 
 /// Between two checks. No drain keeps the lifetime at 0 for this long.
 const PAUSE: Millis = Millis::from_secs(10);
+
+/// The least time between two test logins to a healthy pooler for writes, and to one for reads. PgBouncer logs each, and one for reads
+/// makes a standby log a new session too. Both use the same lookup.
+const PROBE_PAUSES: (Duration, Duration) = (Duration::from_secs(15), Duration::from_secs(300));
 
 /// The check after a stop waits for this long, so that its logins do not compete with a handover.
 const AFTER_STOP: Millis = Millis::from_secs(1);
@@ -47,6 +52,8 @@ struct Endpoint {
     client: Client,
     /// What the last check found, and whether the one before it found something too.
     failure: Option<(Finding, bool)>,
+    /// When a test login was last due.
+    probed: Option<std::time::Instant>,
 }
 
 enum Client {
@@ -96,7 +103,7 @@ impl Poolers {
                 .into_iter()
                 .map(|console| Client::Console { console: Box::new(console), was_expiring: false });
             let service = Client::Service(DrainService::of(host, context.config.name.as_str(), &loaded));
-            let endpoint = |client| Endpoint { balancer: host.name.clone(), client, failure: None };
+            let endpoint = |client| Endpoint { balancer: host.name.clone(), client, failure: None, probed: None };
             endpoints.extend(consoles.chain([service]).map(endpoint));
         }
         Self { loaded, endpoints }
@@ -109,8 +116,11 @@ impl Endpoint {
             Client::Console { console, was_expiring } => {
                 let lifetime = check_lifetime(console, resets_at_once || *was_expiring).await;
                 *was_expiring = matches!(lifetime, Ok(true));
+                let pause = if console.writes { PROBE_PAUSES.0 } else { PROBE_PAUSES.1 };
+                let probes = self.failure.is_some() || self.probed.is_none_or(|at| at.elapsed() >= pause);
+                self.probed = probes.then(std::time::Instant::now).or(self.probed);
                 let checked = match lifetime {
-                    Ok(false) if is_primary => Box::pin(check_clients(console, &self.balancer)).await,
+                    Ok(false) if is_primary => Box::pin(check_clients(console, &self.balancer, probes)).await,
                     Ok(_) => Ok(None),
                     Err(error) => Err(error),
                 };
@@ -134,14 +144,18 @@ impl Endpoint {
 }
 
 /// Checks that clients can log in and get a server connection.
-async fn check_clients(console: &mut Console, balancer: &NodeName) -> Result<Option<Finding>, QueryError> {
+async fn check_clients(
+    console: &mut Console,
+    balancer: &NodeName,
+    probes: bool,
+) -> Result<Option<Finding>, QueryError> {
     let pools = console.pools().await?;
     // The installer may not have created the lookup role yet. After a failed probe, PgBouncer would refuse the first client.
     if pools.is_empty() {
         return Ok(None);
     }
     let (balancer, address) = (balancer.clone(), console.address.clone());
-    if let Err(error) = console.probe_login().await {
+    if probes && let Err(error) = console.probe_login().await {
         return Ok(Some(Finding::PoolerLoginsFail { balancer, address, why: error.to_string() }));
     }
     Ok(pools.iter().find(|pool| pool.is_starved() || pool.longest_wait >= LONG_WAIT).map(|pool| {

@@ -26,6 +26,10 @@ const ROUTINE: [(&str, &str); 11] = [
     ("archive-requests", "pgha-archive-requests.service"),
 ];
 
+/// PgBouncer logs the agent's test login as a warning. Version 1.18 does not name an unknown user.
+const PROBES: [[&str; 2]; 2] =
+    [[" postgres/pgha_pooler_probe@", "pooler error: "], [" postgres/(nouser)@", "pooler error: no such user"]];
+
 /// Within this time, a line without a level continues the previous one of its service, as a `DETAIL` or a stack trace does.
 const CONTINUATION: SignedDuration = SignedDuration::from_millis(100);
 
@@ -80,7 +84,9 @@ impl Parser {
             bytes => String::from_utf8_lossy(&serde_json::from_value::<Vec<u8>>(bytes.clone()).ok()?).into_owned(),
         });
         let is_routine = ROUTINE.iter().any(|(name, text)| service.starts_with(name) && message.contains(text));
-        let refine = |level| if level == Level::Notice && is_routine { Level::Info } else { level };
+        let is_probe = service.starts_with("pgbouncer")
+            && PROBES.iter().any(|parts| parts.iter().all(|part| message.contains(part)));
+        let refine = |level| if is_probe || level == Level::Notice && is_routine { Level::Info } else { level };
         let continued = self.marked.get(&service).filter(|(at, _)| time.duration_since(*at) < CONTINUATION).copied();
         let level = match (marker(&message).map(refine), fields["PRIORITY"].as_str(), continued) {
             (Some(level), ..) => {
@@ -143,6 +149,13 @@ mod tests {
             ("pgha-zookeeper", "6", "[main] WARN Learner - Exception", Warning),
             ("pgha-zookeeper", "6", "\tat java.base", Warning),
             ("pgha-pgbouncer@write", "6", "LOG stats: 0 xacts/s", Info),
+            (
+                "pgha-pgbouncer@read",
+                "6",
+                "WARNING C-0x5: postgres/(nouser)@10.0.0.1:5 pooler error: no such user",
+                Info,
+            ),
+            ("pgha-pgbouncer@read", "6", "WARNING C-0x5: app/(nouser)@10.0.0.1:5 pooler error: no such user", Warning),
             ("haproxy", "6", "client 10.0.0.9:5 port write server primary/db1", Info),
             ("haproxy", "1", "Server primary/db1 is DOWN", Error),
             ("pgha-keepalived", "6", "(pgha) Entering MASTER STATE", Notice),

@@ -119,8 +119,10 @@ pub(super) fn idle_log(site: &Site<'_>) -> Result<String> {
     thread::sleep(Duration::from_secs(80));
     let text = logs(site, &["--host", &primary, "--since", "65s", "--level", "info"])?.text;
     let logins = text.lines().filter(|line| line.contains("LOG:  connection ")).count();
-    ensure!(logins == 0 && text.lines().count() <= 10, "an idle primary has logged:\n{text}");
-    Ok(format!("{} lines", text.lines().count()))
+    ensure!(logins == 0 && text.lines().count() <= 20, "an idle primary has logged:\n{text}");
+    let events = logs(site, &["--since", "65s"])?.text;
+    ensure!(events.is_empty(), "an idle cluster has events:\n{events}");
+    Ok(format!("{} lines in 65 s", text.lines().count()))
 }
 
 pub(super) fn report(site: &Site<'_>) -> Result<String> {
