@@ -41,7 +41,7 @@ select abalance from pgbench_accounts where aid = :aid;
 /// A fixed rate, because the highest one varies by more than a tenth.
 const OFFERED: [&str; 2] = ["--time=1", "--rate=2000"];
 const BASELINE_RUNS: usize = 10;
-const PAIRS: usize = 20;
+const PAIRS: usize = 10;
 const SLOWEST: Duration = Duration::from_mins(6);
 const CACHED: &str = "pgha_prewarm_cached_bytes";
 
