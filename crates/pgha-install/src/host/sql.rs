@@ -27,7 +27,7 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Override what is set for clients in `postgresql.conf`, for the role, or by the owner of the database.
-const SETTINGS: [(&str, &str); 8] = [
+const SETTINGS: [(&str, &str); 9] = [
     ("search_path", "pg_catalog,pg_temp"),
     ("role", "none"),
     ("standard_conforming_strings", "on"),
@@ -36,9 +36,10 @@ const SETTINGS: [(&str, &str); 8] = [
     ("statement_timeout", "0"),
     ("idle_session_timeout", "0"),
     ("idle_in_transaction_session_timeout", "0"),
+    ("pg_stat_statements.track", "none"),
 ];
 /// Each way in which the server would record a statement's text.
-const UNLOGGED: [(&str, &str); 9] = [
+const UNLOGGED: [(&str, &str); 8] = [
     ("auto_explain.log_min_duration", "-1"),
     ("log_statement", "none"),
     ("log_min_duration_statement", "-1"),
@@ -46,7 +47,6 @@ const UNLOGGED: [(&str, &str); 9] = [
     ("log_transaction_sample_rate", "0"),
     ("log_min_error_statement", "panic"),
     ("log_error_verbosity", "terse"),
-    ("pg_stat_statements.track_utility", "off"),
     ("pgaudit.log", "none"),
 ];
 

@@ -191,7 +191,8 @@ export PGCONNECT_TIMEOUT=10
         union all select 'ssl', current_setting('ssl')::name" \
     -F "$tab" 2>/dev/null
 query() {
-    runuser -u postgres -- env PGDATABASE="$1" PGOPTIONS='-c search_path=pg_catalog,pg_temp -c role=none' \
+    runuser -u postgres -- env PGDATABASE="$1" \
+        PGOPTIONS='-c search_path=pg_catalog,pg_temp -c role=none -c pg_stat_statements.track=none' \
         "$bin/psql" -XAtq -h /var/run/postgresql -p "$port" -c "$2" 2>/dev/null </dev/null
 }
 [ -n "$port" ] && [ -n "$lookup" ] &&

@@ -60,6 +60,7 @@ fn explained(cluster: &Cluster<'_>, host: &Host, primary: &str) -> Result<String
     for word in [client, "Lock:advisory", "`-", "warning: 127.0.0.1:9"] {
         ensure!(once.contains(word), "`{word}` is not in:\n{once}");
     }
+    ensure!(!once.contains("pg_backup_start") && !once.contains("pg_db_role_setting"), "pgha's own are in:\n{once}");
     let refused = feed(host, "runuser -u nobody -- pghactl top", "")?;
     ensure!(refused.code == Some(2) && refused.text.contains("sudo"), "{}", refused.text);
 
