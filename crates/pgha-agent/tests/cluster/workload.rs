@@ -84,9 +84,11 @@ async fn each_holder_of_the_vacuum_horizon_is_named_in_turn() {
                       max_prepared_transactions = '2'\nwal_level = 'logical'";
     let (mut world, primary, standby) = two_members_with(|it| it.replace("[postgres.parameters]", parameters)).await;
     let (admin, _) = session(&mut world, &primary, "CREATE TABLE t (id int PRIMARY KEY)").await;
-    let (_report, reader) = session(&mut world, &standby, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1").await;
-    let has_feedback = "SELECT count(xmin)::text FROM pg_replication_slots";
-    await_answer(&mut world, &primary, has_feedback, "1").await;
+    let (report, reader) = session(&mut world, &standby, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1").await;
+    // A new logical slot begins at the feedback, so that must be the report's and no older one.
+    let xmin = report.query_one("SELECT pg_snapshot_xmin(pg_current_snapshot())::text", &[]).await.unwrap();
+    let feedback = "SELECT coalesce(max(xmin::text), '') FROM pg_replication_slots";
+    await_answer(&mut world, &primary, feedback, xmin.get(0)).await;
     admin.batch_execute("INSERT INTO t VALUES (0)").await.unwrap();
     admin.batch_execute("SELECT pg_create_logical_replication_slot('cdc', 'pgoutput')").await.unwrap();
     admin.batch_execute("INSERT INTO t VALUES (1)").await.unwrap();
