@@ -38,13 +38,15 @@ pub(super) fn fresh_clone(site: &Site<'_>) -> Result<String> {
     let text = fs::read_to_string(&inventory)?;
     fs::write(&inventory, text.replace("\n[postgres]\n", "\n[postgres]\nparameters.work_mem = \"5MB\"\n"))?;
     run("cd two; pgha-install i.toml --yes")?;
-    let settings = run("pgha-install ctl two/i.toml config show")?;
-    ensure!(settings.contains("work_mem: 5MB"), "the change is not applied:\n{settings}");
+    let cluster = scene::cluster(site)?;
+    let before = cluster.await_complete(CONVERGED)?.primary;
+    let setting = cluster.host(&before)?.run("runuser -u postgres -- psql -XAtc 'SHOW work_mem'")?;
+    ensure!(setting.trim() == "5MB", "the change is not applied: {setting}");
     fs::write(&inventory, text)?;
     run("cd two; pgha-install i.toml --yes --rollback")?;
 
-    let cluster = scene::cluster(site)?;
-    let before = cluster.await_complete(CONVERGED)?.primary;
+    let settings = run("pgha-install ctl two/i.toml config show")?;
+    serde_json::from_str::<serde_json::Value>(&settings)?;
     run("pgha-install ctl two/i.toml no-such-command || test $? = 2")?;
     // `script` supplies a terminal, on which pghactl asks.
     let printed = shell(site, root.path(), "script -qec 'pgha-install ctl two/i.toml switchover' /dev/null", "y\n")?;
