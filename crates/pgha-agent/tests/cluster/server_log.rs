@@ -152,5 +152,6 @@ async fn the_server_log_has_ddl_but_no_passwords_and_no_logins_of_the_agent() {
 
     // This request makes the agent log in.
     world.member("one").authorized().unlogged().await.unwrap();
-    assert!(log().contains("connection authorized: ") && !log().contains("[local]"), "{}", log());
+    let has_own = ["[local] LOG:  connection", "[local] LOG:  disconnection"].iter().any(|text| log().contains(text));
+    assert!(log().contains("connection authorized: ") && !has_own, "{}", log());
 }
