@@ -21,9 +21,11 @@ use crate::pooler::{Console, DrainService, Logins};
 /// Between two checks. No drain keeps the lifetime at 0 for this long.
 const PAUSE: Millis = Millis::from_secs(10);
 
-/// The least time between two test logins to a healthy pooler for writes, and to one for reads. PgBouncer logs each, and one for reads
-/// makes a standby log a new session too. Both use the same lookup.
-const PROBE_PAUSES: (Duration, Duration) = (Duration::from_secs(15), Duration::from_secs(300));
+/// After a successful test login that PgBouncer has logged.
+const AFTER_LOGGED_PROBE: Duration = Duration::from_secs(60);
+
+/// After one to a pooler for reads. That keeps no server connection, so a standby logs a new session each time.
+const AFTER_READ_PROBE: Duration = Duration::from_secs(300);
 
 /// The check after a stop waits for this long, so that its logins do not compete with a handover.
 const AFTER_STOP: Millis = Millis::from_secs(1);
@@ -52,8 +54,8 @@ struct Endpoint {
     client: Client,
     /// What the last check found, and whether the one before it found something too.
     failure: Option<(Finding, bool)>,
-    /// When a test login was last due.
-    probed: Option<std::time::Instant>,
+    /// No test login is due before.
+    next_probe: std::time::Instant,
 }
 
 enum Client {
@@ -103,7 +105,7 @@ impl Poolers {
                 .into_iter()
                 .map(|console| Client::Console { console: Box::new(console), was_expiring: false });
             let service = Client::Service(DrainService::of(host, context.config.name.as_str(), &loaded));
-            let endpoint = |client| Endpoint { balancer: host.name.clone(), client, failure: None, probed: None };
+            let endpoint = |client| Endpoint { balancer: host.name.clone(), client, failure: None, next_probe: std::time::Instant::now() };
             endpoints.extend(consoles.chain([service]).map(endpoint));
         }
         Self { loaded, endpoints }
@@ -116,11 +118,8 @@ impl Endpoint {
             Client::Console { console, was_expiring } => {
                 let lifetime = check_lifetime(console, resets_at_once || *was_expiring).await;
                 *was_expiring = matches!(lifetime, Ok(true));
-                let pause = if console.writes { PROBE_PAUSES.0 } else { PROBE_PAUSES.1 };
-                let probes = self.failure.is_some() || self.probed.is_none_or(|at| at.elapsed() >= pause);
-                self.probed = probes.then(std::time::Instant::now).or(self.probed);
                 let checked = match lifetime {
-                    Ok(false) if is_primary => Box::pin(check_clients(console, &self.balancer, probes)).await,
+                    Ok(false) if is_primary => Box::pin(check_clients(console, &self.balancer, &mut self.next_probe)).await,
                     Ok(_) => Ok(None),
                     Err(error) => Err(error),
                 };
@@ -147,7 +146,7 @@ impl Endpoint {
 async fn check_clients(
     console: &mut Console,
     balancer: &NodeName,
-    probes: bool,
+    next_probe: &mut std::time::Instant,
 ) -> Result<Option<Finding>, QueryError> {
     let pools = console.pools().await?;
     // The installer may not have created the lookup role yet. After a failed probe, PgBouncer would refuse the first client.
@@ -155,8 +154,14 @@ async fn check_clients(
         return Ok(None);
     }
     let (balancer, address) = (balancer.clone(), console.address.clone());
-    if probes && let Err(error) = console.probe_login().await {
-        return Ok(Some(Finding::PoolerLoginsFail { balancer, address, why: error.to_string() }));
+    let now = std::time::Instant::now();
+    if now >= *next_probe {
+        *next_probe = match console.probe_login(&pools).await {
+            Err(error) => return Ok(Some(Finding::PoolerLoginsFail { balancer, address, why: error.to_string() })),
+            Ok(_) if !console.writes => now + AFTER_READ_PROBE,
+            Ok(false) => now + AFTER_LOGGED_PROBE,
+            Ok(true) => now,
+        };
     }
     Ok(pools.iter().find(|pool| pool.is_starved() || pool.longest_wait >= LONG_WAIT).map(|pool| {
         Finding::PoolerStarved {

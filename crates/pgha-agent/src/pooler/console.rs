@@ -26,6 +26,8 @@ const NOTE: &str = "syslog_ident";
 const PROBE_USER: &str = "pgha_pooler_probe";
 /// The errors for an unknown role after a successful lookup. They share their `SQLSTATE` with those of a failed one.
 const UNKNOWN_USER: [&str; 3] = ["no such user", "SASL authentication failed", "login rejected"];
+/// The client library's error if the server asks for a password.
+const NO_PASSWORD: &str = "password missing";
 
 /// Connects on first use, and again after an error.
 pub(crate) struct Console {
@@ -36,6 +38,8 @@ pub(crate) struct Console {
     /// The `peer_id` of its process, if several share the port.
     peer: Option<u8>,
     params: tokio_postgres::Config,
+    /// The same without the password.
+    probe: tokio_postgres::Config,
     tls: Option<Arc<ClientConfig>>,
     client: Option<Client>,
 }
@@ -105,14 +109,15 @@ impl Console {
             if let Some((host, port)) = split_host_port(address) {
                 params.host(host).port(port);
             }
+            let tls = loaded.encryption();
+            params.ssl_mode(if tls.is_some() { SslMode::Require } else { SslMode::Disable });
+            let probe = params.clone();
             if let Some(password) = &loaded.secrets.pooler_password {
                 params.password(password);
             }
-            let tls = loaded.encryption();
-            params.ssl_mode(if tls.is_some() { SslMode::Require } else { SslMode::Disable });
             let peer = (host.processes > 1).then_some(process);
             let address = peer.map_or_else(|| address.clone(), |peer| format!("{address} (process {peer})"));
-            Self { address, writes, peer, params, tls, client: None }
+            Self { address, writes, peer, params, probe, tls, client: None }
         };
         (1..=host.processes).flat_map(|process| [console(true, process), console(false, process)]).collect()
     }
@@ -186,12 +191,17 @@ impl Console {
     }
 
     /// Takes a client's path as far as is possible without its password: through HAProxy to the lookup function.
-    pub(crate) async fn probe_login(&self) -> Result<(), QueryError> {
-        let mut params = self.params.clone();
-        params.user(PROBE_USER).dbname("postgres");
+    ///
+    /// Returns whether nothing has logged that, which needs a role of `pools`. For an unknown one, PgBouncer logs an error and closes
+    /// the server connection of its lookups.
+    pub(crate) async fn probe_login(&self, pools: &[PoolStatus]) -> Result<bool, QueryError> {
+        let known = pools.iter().map(|pool| pool.user.as_str()).find(|user| !user.starts_with("pgha_"));
+        let mut params = self.probe.clone();
+        params.user(known.unwrap_or(PROBE_USER)).dbname("postgres");
         match timeout(LOGIN_TIMEOUT, self.log_in(&params)).await {
-            Ok(Err(error)) if error.as_db_error().is_some_and(|it| UNKNOWN_USER.contains(&it.message())) => Ok(()),
-            Ok(login) => login.map(drop).map_err(QueryError::from),
+            Ok(Err(error)) if std::error::Error::source(&error).is_some_and(|it| it.to_string() == NO_PASSWORD) => Ok(true),
+            Ok(Err(error)) if error.as_db_error().is_some_and(|it| UNKNOWN_USER.contains(&it.message())) => Ok(false),
+            Ok(login) => login.map(|_| true).map_err(QueryError::from),
             Err(_) => Err(QueryError::Timeout(LOGIN_TIMEOUT)),
         }
     }

@@ -94,7 +94,7 @@ impl Parser {
                 level
             }
             (_, Some("0" | "1" | "2" | "3"), _) => Level::Error,
-            (_, Some("4"), _) => Level::Warning,
+            (_, Some("4"), _) => refine(Level::Warning),
             (_, _, Some((_, level))) if fields["UNIT"].is_null() && !is_routine => level,
             _ => refine(Level::Notice),
         };
@@ -151,8 +151,7 @@ mod tests {
             ("pgha-pgbouncer@write", "6", "LOG stats: 0 xacts/s", Info),
             (
                 "pgha-pgbouncer@read",
-                "6",
-                "WARNING C-0x5: postgres/(nouser)@10.0.0.1:5 pooler error: no such user",
+                "4", "C-0x5: postgres/(nouser)@10.0.0.1:5 pooler error: no such user",
                 Info,
             ),
             ("pgha-pgbouncer@read", "6", "WARNING C-0x5: app/(nouser)@10.0.0.1:5 pooler error: no such user", Warning),
