@@ -105,7 +105,12 @@ impl Poolers {
                 .into_iter()
                 .map(|console| Client::Console { console: Box::new(console), was_expiring: false });
             let service = Client::Service(DrainService::of(host, context.config.name.as_str(), &loaded));
-            let endpoint = |client| Endpoint { balancer: host.name.clone(), client, failure: None, next_probe: std::time::Instant::now() };
+            let endpoint = |client| Endpoint {
+                balancer: host.name.clone(),
+                client,
+                failure: None,
+                next_probe: std::time::Instant::now(),
+            };
             endpoints.extend(consoles.chain([service]).map(endpoint));
         }
         Self { loaded, endpoints }
@@ -119,7 +124,9 @@ impl Endpoint {
                 let lifetime = check_lifetime(console, resets_at_once || *was_expiring).await;
                 *was_expiring = matches!(lifetime, Ok(true));
                 let checked = match lifetime {
-                    Ok(false) if is_primary => Box::pin(check_clients(console, &self.balancer, &mut self.next_probe)).await,
+                    Ok(false) if is_primary => {
+                        Box::pin(check_clients(console, &self.balancer, &mut self.next_probe)).await
+                    }
                     Ok(_) => Ok(None),
                     Err(error) => Err(error),
                 };

@@ -199,7 +199,9 @@ impl Console {
         let mut params = self.probe.clone();
         params.user(known.unwrap_or(PROBE_USER)).dbname("postgres");
         match timeout(LOGIN_TIMEOUT, self.log_in(&params)).await {
-            Ok(Err(error)) if std::error::Error::source(&error).is_some_and(|it| it.to_string() == NO_PASSWORD) => Ok(true),
+            Ok(Err(error)) if std::error::Error::source(&error).is_some_and(|it| it.to_string() == NO_PASSWORD) => {
+                Ok(true)
+            }
             Ok(Err(error)) if error.as_db_error().is_some_and(|it| UNKNOWN_USER.contains(&it.message())) => Ok(false),
             Ok(login) => login.map(|_| true).map_err(QueryError::from),
             Err(_) => Err(QueryError::Timeout(LOGIN_TIMEOUT)),

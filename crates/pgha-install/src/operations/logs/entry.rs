@@ -149,11 +149,7 @@ mod tests {
             ("pgha-zookeeper", "6", "[main] WARN Learner - Exception", Warning),
             ("pgha-zookeeper", "6", "\tat java.base", Warning),
             ("pgha-pgbouncer@write", "6", "LOG stats: 0 xacts/s", Info),
-            (
-                "pgha-pgbouncer@read",
-                "4", "C-0x5: postgres/(nouser)@10.0.0.1:5 pooler error: no such user",
-                Info,
-            ),
+            ("pgha-pgbouncer@read", "4", "C-0x5: postgres/(nouser)@10.0.0.1:5 pooler error: no such user", Info),
             ("pgha-pgbouncer@read", "6", "WARNING C-0x5: app/(nouser)@10.0.0.1:5 pooler error: no such user", Warning),
             ("haproxy", "6", "client 10.0.0.9:5 port write server primary/db1", Info),
             ("haproxy", "1", "Server primary/db1 is DOWN", Error),

@@ -17,13 +17,13 @@ const INSTALL: &str = "install";
 
 pub(crate) fn group() -> Group {
     let sections = [
+        Section::new("idle-log", timeline::idle_log),
         Section::new("top", top::blocked_pooled_client),
         Section::new("exporter", top::exporter),
         Section::new("vitals", vitals::why_and_status),
         Section::new("secrets", crate::install::secrets),
         Section::new("fresh-clone", git::fresh_clone),
         Section::new("dropped-database", dropped_database::restore_alone),
-        Section::new("idle-log", timeline::idle_log),
         Section::new("who-did-it", timeline::who_did_it).reverting(),
         Section::new("last-hour", timeline::last_hour),
         Section::new("report", timeline::report),
