@@ -271,6 +271,10 @@ async fn a_dropped_database_is_found_and_restored_without_the_others() {
         assert_eq!(in_database(&before_drop(member, name).await, name, ROWS).await, "1,7");
         remove(member);
     }
+
+    // The earlier drops of this name must not stand in for one that is unreadable.
+    run(&["CREATE DATABASE late", "SET wal_compression = pglz", checkpoint, "DROP DATABASE late"]).await;
+    assert!(find_drop(member, "late").unwrap_err().message.contains("wal_compression"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

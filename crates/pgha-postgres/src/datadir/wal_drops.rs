@@ -30,19 +30,40 @@ const INVALID: i32 = -2;
 /// `POSTGRES_EPOCH_JDATE`, in Unix time.
 const EPOCH: Timestamp = Timestamp::constant(946_684_800, 0);
 
+/// What an in-place update of a shared catalog has written.
+enum Row {
+    Columns(Vec<u8>),
+    /// It is in a page image of pglz or zstd.
+    Unreadable,
+}
+
 /// The last drop of this name that begins in `segment`. The next segment is read too if `directory` has it.
+///
+/// Fails if a later record is unreadable and may be a drop too, so that an older one is never taken for the last.
 pub fn last_in(directory: &Path, segment: Segment, size: SegmentSize, name: &str) -> io::Result<Option<DatabaseDrop>> {
     let (mut found, end) = (None::<DatabaseDrop>, segment.end(size));
+    let mut unreadable = None;
     WalReader::new(directory.to_owned(), segment.timeline, size).visit(segment, |lsn, record| {
         let is = |kind| record.get(16..18).is_some_and(|it| (it[1], it[0] & 0x70) == kind);
-        if lsn < end && is(INPLACE) && updated_row(record).is_some_and(|row| is_marked(&row, name)) {
-            found = Some(DatabaseDrop { lsn, time: None });
+        if lsn < end && is(INPLACE) {
+            match updated_row(record) {
+                Some(Row::Columns(row)) if is_marked(&row, name) => {
+                    (found, unreadable) = (Some(DatabaseDrop { lsn, time: None }), None);
+                }
+                Some(Row::Unreadable) => unreadable = Some(lsn),
+                _ => {}
+            }
         } else if let Some(marked) = found.as_mut().filter(|it| it.time.is_none() && is(COMMIT)) {
             marked.time = commit_time(record);
         }
         lsn < end || found.is_some_and(|it| it.time.is_none())
     })?;
-    Ok(found)
+    match unreadable {
+        None => Ok(found),
+        Some(lsn) => Err(io::Error::other(format!(
+            "the record at LSN {lsn} may be the drop, but can be read only if wal_compression is lz4 or off; use --time"
+        ))),
+    }
 }
 
 /// In `pg_database`, `datname` follows the OID, and `datconnlimit` is at the same offset in all supported versions.
@@ -51,8 +72,8 @@ fn is_marked(row: &[u8], name: &str) -> bool {
     own == Some(name.as_bytes()) && row.get(80..84) == Some(&INVALID.to_ne_bytes()[..])
 }
 
-/// The columns that an in-place update of a shared catalog has written. They are in its page image if it has one.
-fn updated_row(record: &[u8]) -> Option<Vec<u8>> {
+/// `None` if the catalog is not shared. The row is in the record's page image if it has one.
+fn updated_row(record: &[u8]) -> Option<Row> {
     let mut rest = record.get(RECORD_HEADER..)?;
     let [_, flags, ..] = take::<4>(&mut rest)?;
     let mut image = None;
@@ -70,17 +91,17 @@ fn updated_row(record: &[u8]) -> Option<Vec<u8>> {
     take::<12>(&mut rest)?;
     let (block, main) = split_main_data(rest)?;
     let page = match image {
-        None => return Some(block.to_vec()),
+        None => return Some(Row::Columns(block.to_vec())),
         Some(0) => block.to_vec(),
         Some(LZ4) => lz4_flex::block::decompress(block, PAGE).ok()?,
-        Some(_) => return None,
+        Some(_) => return Some(Row::Unreadable),
     };
     // The line pointers follow the page header. The image lacks the free space between them and the rows.
     let item = usize::from(u16::from_ne_bytes(*main.first_chunk()?));
     let offset = usize::from(u16::from_le_bytes(*page.get(20 + 4 * item..)?.first_chunk()?) & 0x7FFF);
     let row = page.get((offset + page.len()).checked_sub(PAGE)?..)?;
     // `t_hoff`.
-    row.get(usize::from(*row.get(22)?)..).map(<[u8]>::to_vec)
+    row.get(usize::from(*row.get(22)?)..).map(|columns| Row::Columns(columns.to_vec()))
 }
 
 fn commit_time(record: &[u8]) -> Option<Timestamp> {

@@ -29,15 +29,17 @@ const PARALLEL: usize = 4;
 pub(super) async fn find(config: &Config, name: &str) -> anyhow::Result<DatabaseDrop> {
     let (listing, spans) = archived(config).await?;
     for span in spans.iter().rev() {
-        if let Some(found) = Box::pin(search(config, &listing, span, name)).await? {
+        let Some(found) = Box::pin(search(config, &listing, span, name)).await? else { continue };
+        if spans.last() == Some(span) {
             return Ok(found);
         }
+        let lsn = found.lsn;
+        let message = format!("a gap in the archive may hide a later drop than that at LSN {lsn}");
+        bail!(Refusal::new(Cause::Gap, format!("{message}; to undo that one, use --lsn {lsn} --exclusive")));
     }
     let since = spans.first().map(|span| format_time(span.from)).unwrap_or_default();
-    let message = format!(
-        "the WAL since {since} shows no drop of the database {name:?}; check the name, or use --time. A drop can be missed if \
-         wal_compression is pglz or zstd"
-    );
+    let message =
+        format!("the WAL since {since} shows no drop of the database {name:?}; check the name, or use --time");
     bail!(Refusal::new(Cause::NotFound, message))
 }
 
