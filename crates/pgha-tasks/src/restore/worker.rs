@@ -143,7 +143,18 @@ async fn attempt(config: &Config, record: Record) -> anyhow::Result<Option<Recor
     store::report(config, &backup::restored(route));
     let replaying =
         store::update(config, id, &WORKING, |it| (it.state.phase, it.is_at_end) = (Phase::Replaying, is_at_end))?;
-    let reached = replay::replay(config, &replaying).await?;
+    let again_with_all = |why: &str| {
+        tracing::info!("restoring again with all databases, because {why}");
+        let again = |it: &mut Record| (it.needs_all_databases, it.state.phase) = (true, Phase::Restoring);
+        store::update(config, id, &WORKING, again).map(Some)
+    };
+    let reached = match replay::replay(config, &replaying).await {
+        // `ignore_invalid_pages` would also hide damage in the requested database.
+        Err(_) if partial.is_some() && server::log(config).contains("WAL contains references to invalid pages") => {
+            return again_with_all("replay needs a page that may be another one's");
+        }
+        reached => reached?,
+    };
     let mut warnings = Vec::new();
     match overshoot::find(config, &replaying, &reached).await.map_err(refusal) {
         Ok(None) => {}
@@ -169,9 +180,7 @@ async fn attempt(config: &Config, record: Record) -> anyhow::Result<Option<Recor
     if let Some(partial) = partial
         && partial.is_superseded(config, request).await?
     {
-        tracing::info!("restoring again with all databases, because another one has the name at the target");
-        let again = |it: &mut Record| (it.needs_all_databases, it.state.phase) = (true, Phase::Restoring);
-        return store::update(config, id, &WORKING, again).map(Some);
+        return again_with_all("another one has the name at the target");
     }
     if record.state.purpose == Purpose::Restore {
         warnings.extend(Box::pin(inspection::warnings(config, &route.backup, request.database.as_deref())).await);
