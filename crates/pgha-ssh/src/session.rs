@@ -319,6 +319,14 @@ impl Session {
         let script = format!("{begin}{LOCAL_PROGRAMS}{}{script}", self.exports);
         channel.exec(true, format!("{sudo}/bin/sh -c {}", quote(&script))).await?;
         let Some(password) = password else { return Ok((channel, received)) };
+        if terminal.is_some() {
+            // Since version 1.9.17, `sudo` discards what a terminal has received before its prompt.
+            let is_ready = |it: &Received| it.stdout.has_begun() || sudo::has_prompted(&it.stdout.text());
+            Box::pin(received.until(&mut channel, timeout, is_ready)).await?;
+            if received.stdout.has_begun() {
+                return Ok((channel, received));
+            }
+        }
         let mut input = Box::pin(channel.make_writer());
         let send = async {
             let _closed_early = input.write_all(format!("{password}\n").as_bytes()).await;
