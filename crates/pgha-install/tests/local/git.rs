@@ -77,9 +77,11 @@ fn a_fresh_clone_gets_all_credentials_with_one_key_and_git_gets_none() {
     succeed(&two);
     assert_same(&two);
     assert_eq!(shell(&two, "git status --short; find i.secrets.toml i.environment i.pki/*.key -perm /077"), "");
-    shell(&two, "rm i.secrets.toml");
-    succeed(&two);
-    assert_same(&two);
+    for loss in ["rm i.secrets.toml", "rm -r i.pki/*"] {
+        shell(&two, loss);
+        succeed(&two);
+        assert_same(&two);
+    }
 }
 
 #[test]

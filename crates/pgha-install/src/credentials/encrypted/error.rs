@@ -11,7 +11,8 @@ pub(crate) enum EncryptionError {
     #[error("cannot encrypt the secrets for the public keys in {}: {why}", recipients.display())]
     Encrypt { recipients: PathBuf, why: String },
     #[error(
-        "cannot decrypt {}: {why}\n  try: set PGHA_AGE_IDENTITY to the private key file of one of its recipients",
+        "cannot decrypt {}: {why}\n  try: set PGHA_AGE_IDENTITY to the private key file of one of its recipients; \
+         if none is left, move it away and run `pgha-install reclaim`",
         path.display()
     )]
     Decrypt { path: PathBuf, why: String },

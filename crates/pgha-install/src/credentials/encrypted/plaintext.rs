@@ -43,8 +43,11 @@ impl<'a> Plaintext<'a> {
         in_pki.map(|rest| self.pki.join(rest)).or_else(single)
     }
 
-    /// A file of the PKI may be deleted on purpose, to get a new certificate. Any other missing file is lost.
+    /// A file of the PKI may be deleted on purpose, to get a new certificate, but not both CAs. Any other missing file is lost.
     pub(super) fn is_lost(&self, name: &str) -> bool {
+        if name.starts_with(PKI) {
+            return !["ca.crt", "zookeeper-ca.crt"].iter().any(|file| self.pki.join(file).exists());
+        }
         self.single.iter().any(|(known, path)| *known == name && !path.exists())
     }
 
