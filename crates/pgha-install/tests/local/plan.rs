@@ -12,7 +12,7 @@ use pgha_core::types::time::Millis;
 use pgha_core::wire::ClusterConfig;
 use pgha_install::credentials::pki::Pki;
 use pgha_install::credentials::secrets::Secrets;
-use pgha_install::engine::plan::{DatabasePlan, HostPlan, Plan, PlanError};
+use pgha_install::engine::plan::{DatabasePlan, HostPlan, Plan, PlanError, planned};
 use pgha_install::engine::rollout::Rollout;
 use pgha_install::host::binaries::Programs;
 use pgha_install::host::catalog::Catalog;
@@ -538,7 +538,7 @@ fn a_reloadable_parameter_restarts_nothing_and_reaches_one_host_at_a_time() {
 
 /// What people see of a plan without `--verbose`.
 fn shown(plan: &Plan) -> PlanSummary {
-    let Event::Planned { text, summary, .. } = plan.event() else { unreachable!() };
+    let Event::Planned { text, summary, .. } = planned(plan) else { unreachable!() };
     summary.unwrap_or(PlanSummary { text, quiet_steps: BTreeSet::new() })
 }
 
@@ -551,7 +551,7 @@ fn a_summary_is_short_and_hides_nothing_that_disrupts_or_removes() {
         let mut plan = Plan::make(&blueprint, &all).unwrap();
         let text = shown(&plan).text;
         assert!(text.lines().count() * 5 < plan.changes() && text.contains("--verbose"), "{name}:\n{text}");
-        assert!(!serde_json::to_string(&plan.event()).unwrap().contains("--verbose"));
+        assert!(!serde_json::to_string(&planned(plan)).unwrap().contains("--verbose"));
 
         let mut serious = Vec::new();
         for (index, item) in plan.hosts.iter_mut().flat_map(|host| &mut host.items).enumerate() {

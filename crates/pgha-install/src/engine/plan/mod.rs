@@ -17,3 +17,4 @@ pub use dropped::SqlObject;
 pub use ensemble::EnsembleChange;
 pub use error::PlanError;
 pub use host::{HostPlan, Item};
+pub use summary::planned;

@@ -12,57 +12,54 @@ const SHORT_PLAN: usize = 30;
 /// Up to this many different changes of the hosts, or of the databases, keep all their detail.
 const FEW_CHANGES: usize = 12;
 
-impl Plan {
-    /// The event that shows this plan.
-    pub fn event(&self) -> Event {
-        let mut event = Event::planned(self.changes(), self);
-        if let Event::Planned { text, summary, .. } = &mut event {
-            *summary = (text.lines().count() > SHORT_PLAN).then(|| self.summary());
-        }
-        event
+/// The event that shows a plan.
+pub fn planned(plan: &Plan) -> Event {
+    let mut event = Event::planned(plan.changes(), plan);
+    if let Event::Planned { text, summary, .. } = &mut event {
+        *summary = (text.lines().count() > SHORT_PLAN).then(|| summarize(plan));
     }
+    event
+}
 
-    fn summary(&self) -> PlanSummary {
-        let (sections, objects) = (self.shared_changes(), self.object_entries());
-        let mut quiet_steps = BTreeSet::new();
-        let mut list = |entries: &[Entry<'_>], among: usize| -> String {
-            if among <= FEW_CHANGES {
-                return entries.iter().map(ToString::to_string).collect();
-            }
-            quiet_steps.extend(entries.iter().filter(|it| it.is_routine()).map(|it| it.summary.to_owned()));
-            condensed(entries)
-        };
-        let different = sections.iter().map(|(_, entries)| entries.len()).sum();
-        let section = |(hosts, entries): &(Vec<&str>, Vec<Entry<'_>>)| {
-            format!("{}:\n{}", hosts.join(", "), list(entries, different))
-        };
-        let hosts: String = sections.iter().map(section).collect();
-        let objects = list(&objects, objects.len());
-        let hint = if quiet_steps.is_empty() { "" } else { " --verbose lists them all." };
-        PlanSummary { text: format!("{}{hint}\n", self.text(&hosts, &objects)), quiet_steps }
-    }
+fn summarize(plan: &Plan) -> PlanSummary {
+    let (sections, objects) = (shared_changes(plan), plan.object_entries());
+    let mut quiet_steps = BTreeSet::new();
+    let mut list = |entries: &[Entry<'_>], among: usize| -> String {
+        if among <= FEW_CHANGES {
+            return entries.iter().map(ToString::to_string).collect();
+        }
+        quiet_steps.extend(entries.iter().filter(|it| it.is_routine()).map(|it| it.summary.to_owned()));
+        condensed(entries)
+    };
+    let different = sections.iter().map(|(_, entries)| entries.len()).sum();
+    let section =
+        |(hosts, entries): &(Vec<&str>, Vec<Entry<'_>>)| format!("{}:\n{}", hosts.join(", "), list(entries, different));
+    let hosts: String = sections.iter().map(section).collect();
+    let objects = list(&objects, objects.len());
+    let hint = if quiet_steps.is_empty() { "" } else { " --verbose lists them all." };
+    PlanSummary { text: format!("{}{hint}\n", plan.text(&hosts, &objects)), quiet_steps }
+}
 
-    /// Each different change once, under the hosts that get it.
-    fn shared_changes(&self) -> Vec<(Vec<&str>, Vec<Entry<'_>>)> {
-        let mut changes: Vec<(Entry<'_>, Vec<&str>)> = Vec::new();
-        for plan in self.all() {
-            let host = plan.host.as_str();
-            for entry in plan.entries() {
-                match changes.iter_mut().find(|(other, hosts)| *other == entry && !hosts.contains(&host)) {
-                    Some((_, hosts)) => hosts.push(host),
-                    None => changes.push((entry, vec![host])),
-                }
+/// Each different change once, under the hosts that get it.
+fn shared_changes(plan: &Plan) -> Vec<(Vec<&str>, Vec<Entry<'_>>)> {
+    let mut changes: Vec<(Entry<'_>, Vec<&str>)> = Vec::new();
+    for plan in plan.all() {
+        let host = plan.host.as_str();
+        for entry in plan.entries() {
+            match changes.iter_mut().find(|(other, hosts)| *other == entry && !hosts.contains(&host)) {
+                Some((_, hosts)) => hosts.push(host),
+                None => changes.push((entry, vec![host])),
             }
         }
-        let mut sections: Vec<(Vec<&str>, Vec<Entry<'_>>)> = Vec::new();
-        for (entry, hosts) in changes {
-            match sections.iter_mut().find(|(others, _)| *others == hosts) {
-                Some((_, entries)) => entries.push(entry),
-                None => sections.push((hosts, vec![entry])),
-            }
-        }
-        sections
     }
+    let mut sections: Vec<(Vec<&str>, Vec<Entry<'_>>)> = Vec::new();
+    for (entry, hosts) in changes {
+        match sections.iter_mut().find(|(others, _)| *others == hosts) {
+            Some((_, entries)) => entries.push(entry),
+            None => sections.push((hosts, vec![entry])),
+        }
+    }
+    sections
 }
 
 impl Entry<'_> {

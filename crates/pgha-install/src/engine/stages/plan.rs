@@ -9,7 +9,7 @@ use crate::engine::apply::virtual_ip_notice;
 use crate::engine::maintenance::plan::{Maintenance, UpdateStatus};
 use crate::engine::maintenance::updates::update_status;
 use crate::engine::outcome::Outcome;
-use crate::engine::plan::{Plan, SqlObject};
+use crate::engine::plan::{Plan, SqlObject, planned};
 use crate::engine::unlogged;
 use crate::host::facts::Facts;
 use crate::output::event::Failure;
@@ -58,7 +58,7 @@ pub(crate) async fn show_plan(
     let moved = virtual_ip_notice(plan, &hosts.blueprint.cluster, facts);
     plan.disturbances.extend(moved);
     plan.notices = plan.dangers(facts.values().any(Facts::is_in_use));
-    hosts.reporter.report(&plan.event());
+    hosts.reporter.report(&planned(plan));
     if !hosts.options.read_only {
         return Ok(());
     }

@@ -15,7 +15,7 @@ use crate::engine::apply::sequence::{apply_and_verify, in_parallel, open_firewal
 use crate::engine::apply::{SETTLE, write_manifest_early};
 use crate::engine::gates::await_healthy;
 use crate::engine::outcome::Outcome;
-use crate::engine::plan::{HostPlan, Item, Plan};
+use crate::engine::plan::{HostPlan, Item, Plan, planned};
 use crate::engine::reconfigure::reconfigure;
 use crate::engine::site::agents::SiteHosts;
 use crate::engine::stages::{self, Confirmation, Hosts};
@@ -59,7 +59,7 @@ impl<'a> Beside<'a> {
     /// Refuses whatever would disturb the source, and shows the plan of the installation. Changes nothing.
     pub(super) async fn check(&self) -> Result<(), Outcome> {
         let installation = Box::pin(self.plan_installation()).await?;
-        self.hosts.reporter.report(&installation.1.event());
+        self.hosts.reporter.report(&planned(&installation.1));
         self.installation.replace(Some(installation));
         Ok(())
     }
