@@ -27,7 +27,7 @@ thresholds AS MATERIALIZED (
       FROM configured
 ),
 near AS (
-    SELECT main AS table, id <> main AS is_toast, is_enabled,
+    SELECT main::bigint AS table, id <> main AS is_toast, is_enabled,
            CASE WHEN dead * 2 > max_dead THEN dead ELSE 0 END AS dead,
            CASE WHEN inserted * 2 > max_inserted THEN inserted ELSE 0 END AS inserted,
            CASE WHEN modified * 2 > max_modified THEN modified ELSE 0 END AS modified,
