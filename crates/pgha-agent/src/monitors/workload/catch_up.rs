@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_postgres::error::SqlState;
 
-use super::query::{PATIENCE, json};
+use super::query::{ERA, PATIENCE, json};
 use crate::context::Context;
 use crate::state::table_counters::Table;
 
@@ -25,7 +25,7 @@ const LOCK_CHECK: Duration = Duration::from_secs(1);
 /// A vacuum of a large table takes days.
 const UNLIMITED: Duration = Duration::from_hours(365 * 24);
 
-const NAPTIME: &str = "SELECT extract(epoch FROM current_setting('autovacuum_naptime')::interval)::bigint";
+const NAPTIME: &str = "extract(epoch FROM current_setting('autovacuum_naptime')::interval)::bigint";
 
 /// Cancels process `$1` if a session waits for one of its locks, or is dropping, renaming or copying its database `$2`.
 const GIVE_WAY: &str = "
@@ -44,8 +44,11 @@ pub(super) async fn run(context: &Context, may_work: &watch::Receiver<bool>) {
         if !is_allowed() || lost(context).is_empty() {
             continue;
         }
+        let sql = format!("SELECT json_build_array({ERA}, {NAPTIME})");
+        let Ok((era, naptime)) = json(&mut Connection::new(&context.config, PATIENCE), &sql).await else { continue };
+        // The survey may notice a promotion only later, and would then take the results of this pass for lost.
+        context.measurements.table_counters().enter(era);
         // A new primary is busy, and so is a table that was skipped.
-        let Ok(naptime) = json(&mut Connection::new(&context.config, PATIENCE), NAPTIME).await else { continue };
         sleep(Duration::from_secs(naptime)).await;
         let mut watcher = Connection::new(&context.config, PATIENCE);
         for table in lost(context).into_iter().take_while(|_| is_allowed()) {

@@ -10,6 +10,11 @@ use serde::de::DeserializeOwned;
 /// template of `CREATE DATABASE`: each abandoned one would occupy a connection slot.
 pub(super) const PATIENCE: Duration = Duration::from_hours(24);
 
+/// A promotion changes the timeline, and a crash the time of the reset. It fails on a standby, whose counters mean nothing.
+pub(super) const ERA: &str = "json_build_object(
+    'id', left(pg_walfile_name(pg_current_wal_lsn()), 8) || ' ' || pg_stat_get_bgwriter_stat_reset_time(),
+    'since', floor(extract(epoch FROM now()))::bigint)";
+
 /// The result of a query that returns one JSON value.
 pub(super) async fn json<T: DeserializeOwned>(connection: &mut Connection, sql: &str) -> Result<T, QueryError> {
     let text = connection.text(sql).await?.unwrap_or_else(|| "null".to_owned());

@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::query::{PATIENCE, json, printable};
+use super::query::{ERA, PATIENCE, json, printable};
 use crate::context::Context;
 use crate::state::table_counters::{Era, Table};
 
@@ -27,11 +27,6 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 
 /// How long a table may be bloated without a vacuum ending.
 const NEGLECTED: Millis = Millis::from_secs(3600);
-
-/// A promotion changes the timeline, and a crash the time of the reset. It fails on a standby, whose counters mean nothing.
-const ERA: &str = "json_build_object(
-    'id', left(pg_walfile_name(pg_current_wal_lsn()), 8) || ' ' || pg_stat_get_bgwriter_stat_reset_time(),
-    'since', floor(extract(epoch FROM now()))::bigint)";
 
 /// Templates are skipped: a connection to one delays `CREATE DATABASE`.
 const DATABASES: &str = "ARRAY(
