@@ -16,10 +16,10 @@ const EXPORTER: &[u8] = br#"connection authenticated: identity="pgha_exporter" m
 pub(crate) struct Line([u8; 8192]);
 
 impl Line {
-    pub(crate) fn new(write: impl FnOnce(&mut &mut [u8]) -> io::Result<()>) -> Self {
+    pub(crate) fn new(write: impl FnOnce(&mut io::Cursor<&mut [u8]>) -> io::Result<()>) -> Self {
         let mut line = Self([0; 8192]);
         // The last byte terminates it.
-        let _truncated = write(&mut &mut line.0[..8191]);
+        let _truncated = write(&mut io::Cursor::new(&mut line.0[..8191]));
         line
     }
 
