@@ -13,6 +13,9 @@ use crate::postgres;
 /// Further parameters would be reset, and the pooler told so.
 const MOST_PARAMETERS: usize = 16;
 
+/// PgBouncer names a shared statement with this and a number.
+const SHARED_PREFIX: &[u8] = b"PGBOUNCER_";
+
 /// What the pooler tracks.
 struct Tracked {
     /// Each with whether the pooler has been told of a change. Otherwise it assumes the default.
@@ -31,6 +34,8 @@ static IS_RESETTING: AtomicBool = AtomicBool::new(false);
 static UNNAMED_IS_FOREIGN: AtomicBool = AtomicBool::new(false);
 /// A shared statement fails from now on, and the pooler would never prepare it again.
 static HAS_BROKEN_STATEMENT: AtomicBool = AtomicBool::new(false);
+/// A shared statement has a literal such as `'now'`, which gets its value when the statement is analyzed.
+static HAS_RELATIVE_TIME: AtomicBool = AtomicBool::new(false);
 static LITERAL_SETTINGS: AtomicU64 = AtomicU64::new(0);
 
 /// A utility statement is about to run, possibly inside a function.
@@ -49,6 +54,11 @@ pub(crate) fn message(kind: u8, body: &[u8]) {
     match kind {
         // `ParseComplete` and `BindComplete`.
         b'1' if postgres::follow_unnamed_statement() => UNNAMED_IS_FOREIGN.store(false, Relaxed),
+        // A client that prepares the same text later gets this statement, whatever has changed since.
+        b'1' if tracked.statements => {
+            postgres::guard_parameter_types(SHARED_PREFIX);
+            HAS_RELATIVE_TIME.fetch_or(postgres::with_query(relative_time).is_some(), Relaxed);
+        }
         b'2' if UNNAMED_IS_FOREIGN.load(Relaxed) && postgres::binds_unnamed_statement() => {
             postgres::fail_without_unnamed_statement();
         }
@@ -60,15 +70,28 @@ pub(crate) fn message(kind: u8, body: &[u8]) {
         }
         // The client's transaction is over, so this error is not for it.
         b'E' if IS_RESETTING.swap(false, Relaxed) => postgres::exit("pgha cannot reset this pooled session"),
-        b'E' if tracked.statements && body.split(|byte| *byte == 0).any(|it| it == b"RRevalidateCachedQuery") => {
-            HAS_BROKEN_STATEMENT.store(true, Relaxed);
-        }
+        b'E' if tracked.statements && breaks_statement(body) => HAS_BROKEN_STATEMENT.store(true, Relaxed),
         b'Z' if HAS_BROKEN_STATEMENT.load(Relaxed) => {
-            postgres::exit("pgha ends this pooled session, because the result type of a prepared statement has changed")
+            postgres::exit("pgha ends this pooled session, because a shared prepared statement no longer works")
         }
         b'Z' if body == b"I" => reset(tracked),
         _ => {}
     }
+}
+
+/// Whether an error says that a statement's types have changed, or that it was deallocated without the pooler's knowledge.
+fn breaks_statement(error: &[u8]) -> bool {
+    let has = |field: &[u8]| error.split(|byte| *byte == 0).any(|it| it == field);
+    let is_shared = || error.windows(SHARED_PREFIX.len()).any(|it| it == SHARED_PREFIX);
+    has(b"RRevalidateCachedQuery") || has(b"RFetchPreparedStatement") && is_shared()
+}
+
+/// Finds a string that begins with a relative time.
+fn relative_time(query: &str) -> Option<usize> {
+    query.split('\'').skip(1).position(|text| {
+        let word = text.split_ascii_whitespace().next().unwrap_or_default();
+        ["now", "today", "tomorrow", "yesterday"].iter().any(|it| word.eq_ignore_ascii_case(it))
+    })
 }
 
 /// Any message of the first query will do, so the session is reset even if that query fails.
@@ -110,6 +133,9 @@ fn reset(tracked: &Tracked) {
         }
         postgres::report_settings();
         replan_for_other_literals();
+        if HAS_RELATIVE_TIME.load(Relaxed) {
+            postgres::discard_plans();
+        }
     });
     UNNAMED_IS_FOREIGN.store(true, Relaxed);
     IS_RESETTING.store(false, Relaxed);

@@ -230,6 +230,25 @@ struct MemoryCallback {
     argument_and_next: [AtomicPtr<c_void>; 2],
 }
 
+/// The beginning of `PreparedStatement`.
+#[repr(C)]
+struct Prepared {
+    name: [c_char; 64],
+    /// `CachedPlanSource`, whose second word is the raw parse tree.
+    source: *mut Opaque,
+}
+
+/// The part of `CachedPlanSource` from `query_string` on.
+#[repr(C)]
+struct Parameters {
+    text: *const c_char,
+    tag: c_int,
+    types: *mut u32,
+    count: c_int,
+    setup: Option<extern "C" fn(Opaque, *mut Opaque)>,
+    argument: *mut Opaque,
+}
+
 /// `struct sigaction`.
 #[derive(Default)]
 #[repr(C)]
@@ -355,6 +374,13 @@ unsafe extern "C" {
     fn SPI_execute(sql: *const c_char, is_read_only: bool, limit: c_long) -> c_int;
     fn PushActiveSnapshot(snapshot: Opaque);
     fn DropPreparedStatement(name: *const c_char, must_exist: bool);
+    fn FetchPreparedStatement(name: *const u8, must_exist: bool) -> Option<&'static Prepared>;
+    fn pg_client_to_server(text: *const c_char, length: c_int) -> *const c_char;
+    fn copyObjectImpl(node: Opaque) -> Opaque;
+    fn parse_analyze_varparams(_: Opaque, _: *const c_char, _: &mut *mut u32, _: &mut c_int, _: Opaque) -> Opaque;
+    fn setup_parse_fixed_parameters(parser: Opaque, types: *const u32, count: c_int);
+    fn palloc(size: usize) -> *mut u32;
+    fn repalloc(old: *mut u32, size: usize) -> *mut u32;
     fn MemoryContextRegisterResetCallback(context: *const Memory, callback: &'static MemoryCallback);
     fn SPI_getvalue(row: Opaque, description: Opaque, column: c_int) -> *const c_char;
     fn pnstrdup(text: *const u8, length: usize) -> *const c_char;
@@ -416,18 +442,21 @@ struct Layout {
     commits_wait: u8,
     /// The place of `walrcv_send` in `WalReceiverFunctionsType`.
     send_feedback: usize,
+    /// The place of [`Parameters`] in `CachedPlanSource`, in words.
+    parameters: usize,
 }
 
 impl Layout {
     fn of(version: u32) -> Option<Self> {
-        let (status_has_flags_since, send_feedback) = match version / 10_000 {
-            15 => (13, 10),
-            16 => (9, 10),
-            17 => (5, 11),
-            18 | 19 => (0, 11),
+        let (status_has_flags_since, send_feedback, parameters) = match version / 10_000 {
+            15 => (13, 10, 2),
+            16 => (9, 10, 2),
+            17 => (5, 11, 2),
+            18 | 19 => (0, 11, 3),
             _ => return None,
         };
-        Some(Self { commits_wait: if version % 10_000 >= status_has_flags_since { 2 } else { 1 }, send_feedback })
+        let commits_wait = if version % 10_000 >= status_has_flags_since { 2 } else { 1 };
+        Some(Self { commits_wait, send_feedback, parameters })
     }
 }
 
@@ -1053,6 +1082,60 @@ pub(crate) fn follow_unnamed_statement() -> bool {
             MemoryContextRegisterResetCallback(statement, &ON_DROP);
         }
         true
+    }
+}
+
+/// After the `Parse` of a statement named `prefix` and a number: has it fail once PostgreSQL would infer other parameter types.
+///
+/// Only the message has the name and the declared types. It is out of reach if PostgreSQL has converted the text's encoding.
+pub(crate) fn guard_parameter_types(prefix: &[u8]) {
+    let (text, probe) = (debug_query_string.load(Relaxed).cast_const(), c"a".as_ptr());
+    // SAFETY: an unconverted text is in the message, after the name and before the declared types, of which the statement has at
+    // least as many. The search for the name ends in the header of that allocation at the latest.
+    unsafe {
+        if pg_client_to_server(probe, 1) != probe {
+            return;
+        }
+        let before = |distance: usize| text.cast::<u8>().sub(distance);
+        let digits = (2..22).take_while(|at| (*before(*at)).is_ascii_digit()).count();
+        if !prefix.iter().rev().zip(digits + 2..).all(|(byte, at)| *before(at) == *byte) {
+            return;
+        }
+        let Some(prepared) = FetchPreparedStatement(before(prefix.len() + digits + 1), false) else { return };
+        let parameters = &mut *prepared.source.add(server().layout.parameters).cast::<Parameters>();
+        let Ok(count @ 1..) = usize::try_from(parameters.count) else { return };
+        let list = text.add(CStr::from_ptr(text).count_bytes() + 1).cast::<[u8; 2]>();
+        let declared = std::slice::from_raw_parts(list.add(1).cast::<[u8; 4]>(), u16::from_be_bytes(*list).into());
+        // The declared types follow the inferred ones, and are freed with them.
+        parameters.types = repalloc(parameters.types, 2 * count * size_of::<u32>());
+        for index in 0..count {
+            *parameters.types.add(count + index) = declared.get(index).copied().map_or(0, u32::from_be_bytes);
+        }
+        parameters.setup = Some(on_reanalysis);
+        parameters.argument = prepared.source;
+    }
+}
+
+/// PostgreSQL analyzes a guarded statement again. It would keep `real` for a column that is now `double precision`, and lose digits.
+extern "C" fn on_reanalysis(parser: Opaque, source: *mut Opaque) {
+    const ERROR: c_int = 21;
+    /// `MAKE_SQLSTATE` of 0A000.
+    const NOT_SUPPORTED: c_int = 17 << 6;
+    // SAFETY: `guard_parameter_types` has set up the source. The analysis changes only the copies, and needs no further parameter.
+    unsafe {
+        let parameters = &*source.add(server().layout.parameters).cast::<Parameters>();
+        let length = parameters.count.cast_unsigned() as usize;
+        let (mut types, mut count) = (palloc(length * size_of::<u32>()), parameters.count);
+        types.copy_from(parameters.types.add(length), length);
+        parse_analyze_varparams(copyObjectImpl(*source.add(1)), parameters.text, &mut types, &mut count, null_mut());
+        if (0..length).any(|index| *types.add(index) != *parameters.types.add(index)) {
+            // Like PostgreSQL's error for a result type, which drivers recognize by its state and its function.
+            errstart(ERROR, null());
+            errcode(NOT_SUPPORTED);
+            errmsg_internal(c"cached plan must not change parameter type".as_ptr());
+            errfinish(c"pgha".as_ptr(), 0, c"RevalidateCachedQuery".as_ptr());
+        }
+        setup_parse_fixed_parameters(parser, parameters.types, parameters.count);
     }
 }
 

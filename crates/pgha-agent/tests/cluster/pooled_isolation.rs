@@ -192,4 +192,16 @@ async fn prepared_statements_stay_and_give_each_client_its_own_result() {
     world.member(&primary).connect().await.unwrap().batch_execute("ALTER TABLE worms ADD more int").await.unwrap();
     first.query("TABLE worms", &[]).await.unwrap_err();
     assert!(second.prepare("TABLE worms").await.unwrap().columns().iter().any(|column| column.name() == "more"));
+
+    let now = async || second.query_one("SELECT 'now'::timestamptz::text", &[]).await.unwrap().get::<_, String>(0);
+    assert_ne!(now().await, now().await);
+
+    // A parameter must not stay `real` for a later client.
+    let owner = world.member(&primary).connect().await.unwrap();
+    owner.batch_execute("CREATE TABLE sizes (size real); GRANT ALL ON sizes TO app").await.unwrap();
+    let insert = "INSERT INTO sizes VALUES ($1)";
+    second.execute(insert, &[&0.1_f32]).await.unwrap();
+    owner.batch_execute("ALTER TABLE sizes ALTER size TYPE double precision").await.unwrap();
+    second.execute(insert, &[&0.1_f32]).await.unwrap_err();
+    application(balancer.write_port).await.execute(insert, &[&0.1_f64]).await.unwrap();
 }
