@@ -551,7 +551,7 @@ fn a_summary_is_short_and_hides_nothing_that_disrupts_or_removes() {
         let mut plan = Plan::make(&blueprint, &all).unwrap();
         let text = shown(&plan).text;
         assert!(text.lines().count() * 5 < plan.changes() && text.contains("--verbose"), "{name}:\n{text}");
-        assert!(!serde_json::to_string(&planned(plan)).unwrap().contains("--verbose"));
+        assert!(!serde_json::to_string(&planned(&plan)).unwrap().contains("--verbose"));
 
         let mut serious = Vec::new();
         for (index, item) in plan.hosts.iter_mut().flat_map(|host| &mut host.items).enumerate() {
