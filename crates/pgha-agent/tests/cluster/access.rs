@@ -45,7 +45,8 @@ async fn a_locked_catalog_stops_nobody_who_is_in() {
     serves_on(&mut world, &primary, postmaster, &client).await;
     let waiting = "SELECT count(*) FROM pg_lock_status() WHERE NOT granted";
     let waiting: i64 = client.query_one(waiting, &[]).await.unwrap().get(0);
-    assert!((1..=3).contains(&waiting), "{waiting} logins wait\n{}", world.logs());
+    // Each monitor may have one, also of the killed agent.
+    assert!((1..=7).contains(&waiting), "{waiting} logins wait\n{}", world.logs());
 
     locker.batch_execute("COMMIT").await.unwrap();
     world.await_reason(&primary, "leading", SOON).await;

@@ -153,12 +153,18 @@ async fn a_missing_library_causes_a_failover_only_if_a_standby_has_it() {
     world.configure(&primary, setting(json!(null))).await;
     stays_primary(&mut world, &primary).await;
 
-    // An idle server gets almost no test logins.
+    // An idle server gets no test logins, except after those of the other monitors.
     let sessions = "SELECT sum(sessions)::int8 FROM pg_stat_database";
-    let before: i64 = session.query_one(sessions, &[]).await.unwrap().get(0);
-    stays_primary(&mut world, &primary).await;
-    let logins = session.query_one(sessions, &[]).await.unwrap().get::<_, i64>(0) - before;
-    assert!(logins <= 4, "{logins} logins\n{}", world.logs());
+    wait_while!(
+        {
+            let before: i64 = session.query_one(sessions, &[]).await.unwrap().get(0);
+            tokio::time::sleep(LONG / 2).await;
+            session.query_one(sessions, &[]).await.unwrap().get::<_, i64>(0) > before
+        },
+        3 * SOON,
+        "the logins never pause\n{}",
+        world.logs()
+    );
 
     session.batch_execute("ALTER SYSTEM SET session_preload_libraries = missing").await.unwrap();
     session.batch_execute("SELECT pg_reload_conf()").await.unwrap();
