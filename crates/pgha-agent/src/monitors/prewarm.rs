@@ -76,10 +76,11 @@ fn primary_to_succeed(context: &Context, observation: &Observation, documents: &
 
 async fn run(context: &Context) {
     let (mut duties, mut segments) = (context.prewarm.duty.subscribe(), Vec::new());
+    let mut local = Connection::to(&context.config, "postgres", TIMEOUT);
     loop {
         let duty = duties.borrow_and_update().clone();
         let round = async {
-            let pause = pass(context, &duty, &mut segments).await;
+            let pause = pass(context, &duty, &mut local, &mut segments).await;
             context.prewarm.sleep(pause).await;
         };
         tokio::select! {
@@ -91,9 +92,10 @@ async fn run(context: &Context) {
 }
 
 /// Returns the pause until the next pass. `segments` is the last plan, which outlives its primary.
-async fn pass(context: &Context, duty: &Duty, segments: &mut Vec<Segment>) -> Duration {
+async fn pass(context: &Context, duty: &Duty, local: &mut Connection, segments: &mut Vec<Segment>) -> Duration {
     let (prewarm, data_dir) = (&context.prewarm, &context.config.postgres.data_dir);
     let Duty::Standby(primary) = duty else {
+        local.close();
         if *duty == Duty::Primary {
             page_cache::load(data_dir, segments, prewarm).await;
             *segments = Vec::new();
@@ -102,24 +104,28 @@ async fn pass(context: &Context, duty: &Duty, segments: &mut Vec<Segment>) -> Du
         return LONGEST_INTERVAL;
     };
     let begun = cpu_time();
-    let shortest = match fetch(context, primary, segments).await {
+    let shortest = match fetch(context, primary, local, segments).await {
         Ok(()) => INTERVAL,
         Err(error) => {
             tracing::debug!("cannot get the primary's hot blocks: {error:#}");
             RETRY_INTERVAL
         }
     };
+    // A login that waits for a lock keeps its slot if abandoned, so the next pass awaits it again.
+    if !local.is_opening() {
+        local.close();
+    }
     prewarm.end_pass(page_cache::load(data_dir, segments, prewarm).await);
     (cpu_time().saturating_sub(begun) * PAUSE_FACTOR).clamp(shortest, LONGEST_INTERVAL)
 }
 
 /// Replaces the plan, if the primary has a list.
-async fn fetch(context: &Context, primary: &str, segments: &mut Vec<Segment>) -> anyhow::Result<()> {
+async fn fetch(context: &Context, primary: &str, local: &mut Connection, segments: &mut Vec<Segment>) -> anyhow::Result<()> {
     let agent = peer_client::agent_at(primary, &context.reloadable.current())?;
     let mut list = Vec::new();
     agent.with_deadlines(Deadlines { change: TIMEOUT, ..Deadlines::default() }).hot_blocks(&mut list).await?;
     if !list.is_empty() {
-        let budget = Connection::to(&context.config, "postgres", TIMEOUT).text(BUDGET).await?;
+        let budget = local.text(BUDGET).await?;
         let budget = budget.context("PostgreSQL returned no cache size")?.parse()?;
         *segments = plan(serde_json::from_slice(&list)?, budget, context.config.postgres.version);
     }

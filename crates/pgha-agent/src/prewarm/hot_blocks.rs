@@ -18,7 +18,9 @@ const FEW_READS: u64 = 2048;
 /// The pause after a scan is this multiple of its duration.
 const PAUSE_FACTOR: u32 = 100;
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_mins(5);
-const TIMEOUT: Duration = Duration::from_mins(2);
+
+/// The server ends a statement much sooner, but not a login that waits for a lock. An abandoned one would keep its slot.
+const TIMEOUT: Duration = Duration::from_hours(24);
 
 /// A request waits this long for a scan, and then gets the previous list.
 const WAIT: Duration = Duration::from_secs(1);
@@ -26,9 +28,11 @@ const WAIT: Duration = Duration::from_secs(1);
 const COUNTERS: &str = "SELECT (SELECT sum(blks_read)::int8 FROM pg_stat_database) AS reads,
                                pg_size_bytes(current_setting('shared_buffers')) / 8192 AS buffers";
 
-// No event trigger fires, and `pg_stat_statements` gets no entry for each new OID of the function.
+// No event trigger fires, and `pg_stat_statements` gets no entry for each new OID of the function. A major upgrade
+// ends all sessions that could write, except those named pgha.
 const SESSION: &str = "SET statement_timeout = '2min'; SET work_mem = '128MB'; SET session_replication_role = replica;
-                       SET compute_query_id = off; SET log_statement = none; SET log_min_duration_statement = -1";
+                       SET compute_query_id = off; SET log_statement = none; SET log_min_duration_statement = -1;
+                       SET application_name = 'pgha prewarm'";
 
 /// The body of `POST /pgha/hot-blocks`.
 #[derive(Debug, Deserialize)]
@@ -75,7 +79,7 @@ impl Lister {
     }
 
     async fn refresh(&self, mut connection: Connection) -> Result<(), QueryError> {
-        let mut last = self.last_scan.lock().await;
+        let Ok(mut last) = tokio::time::timeout(WAIT, self.last_scan.lock()).await else { return Ok(()) };
         if last.pause_ends.is_some_and(|end| Instant::now() < end) {
             return Ok(());
         }
