@@ -120,7 +120,12 @@ async fn pass(context: &Context, duty: &Duty, local: &mut Connection, segments: 
 }
 
 /// Replaces the plan, if the primary has a list.
-async fn fetch(context: &Context, primary: &str, local: &mut Connection, segments: &mut Vec<Segment>) -> anyhow::Result<()> {
+async fn fetch(
+    context: &Context,
+    primary: &str,
+    local: &mut Connection,
+    segments: &mut Vec<Segment>,
+) -> anyhow::Result<()> {
     let agent = peer_client::agent_at(primary, &context.reloadable.current())?;
     let mut list = Vec::new();
     agent.with_deadlines(Deadlines { change: TIMEOUT, ..Deadlines::default() }).hot_blocks(&mut list).await?;

@@ -136,7 +136,7 @@ impl Monitors {
         let is_standby_leader =
             documents.mode().is_standby() && documents.leader.as_ref() == Some(&context.config.name);
         found.extend(self.virtual_ip.poll(&context.virtual_ip, observation.now, has_lease || is_standby_leader));
-        found.extend(self.workload.exchange(context, observation, documents));
+        found.extend(self.workload.exchange(context, observation, documents, has_lease));
         found.extend(self.writable_paths.poll(context, observation.now));
         found
     }

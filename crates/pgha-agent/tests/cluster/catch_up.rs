@@ -118,7 +118,7 @@ async fn what_was_nearly_due_is_done_after_a_switchover_and_a_failover() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_work_after_a_crash_gives_way_and_is_resumed() {
     const WORKING: &str = "SELECT count(*)::text FROM pg_stat_progress_analyze JOIN pg_stat_activity USING (pid)
-        WHERE application_name = 'pgha' AND sample_blks_total > 400";
+        WHERE application_name = 'pgha maintenance' AND sample_blks_total > 400";
     if !world::is_possible() {
         return;
     }

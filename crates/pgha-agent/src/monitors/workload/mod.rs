@@ -31,7 +31,7 @@ use crate::state::disk_trend::is_filling;
 /// The loop's handle on the thread of these checks.
 #[derive(Debug)]
 pub(crate) struct Workload {
-    /// This member is the primary, and has connections to spare.
+    /// This member is the primary with a valid lease, and has connections to spare.
     may_work: watch::Sender<bool>,
     /// The address of the leader's agent, unless this member is the leader.
     leader: watch::Sender<Option<(String, u16)>>,
@@ -57,9 +57,15 @@ impl Workload {
     }
 
     /// Passes on what this member is, and returns the latest findings. Does not wait.
-    pub(crate) fn exchange(&self, context: &Context, observation: &Observation, documents: &Documents) -> Vec<Finding> {
+    pub(crate) fn exchange(
+        &self,
+        context: &Context,
+        observation: &Observation,
+        documents: &Documents,
+        has_lease: bool,
+    ) -> Vec<Finding> {
         let is_primary = observation.may_accept_writes();
-        self.may_work.send_replace(is_primary && !observation.places.is_some_and(|places| places.is_full()));
+        self.may_work.send_replace(has_lease && observation.places.is_some_and(|places| !places.is_full()));
         let leader = documents.leader.as_ref().filter(|name| !is_primary && **name != context.config.name);
         self.leader.send_replace(leader.and_then(|name| documents.members.get(name)?.api_address()));
         let mut found = self.of_activity.borrow().clone();

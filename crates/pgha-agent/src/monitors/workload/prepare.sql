@@ -18,5 +18,7 @@ SELECT pg_backend_pid() AS pid,
                            ('maintenance_work_mem', 'autovacuum_work_mem')) AS pair (name, option)
             UNION ALL
             -- The command ends if the agent does, since nothing would cancel it for a waiting session.
-            VALUES ('client_connection_check_interval', '1s'), ('lock_timeout', '100ms'), ('statement_timeout', '0')) AS setting)
+            VALUES ('client_connection_check_interval', '1s'), ('lock_timeout', '100ms'), ('statement_timeout', '0'),
+                   -- A major upgrade ends all sessions that could write, except those named pgha.
+                   ('application_name', 'pgha maintenance')) AS setting)
   FROM target WHERE coalesce((own ->> 'autovacuum_enabled')::bool, true) AND current_setting('autovacuum')::bool
