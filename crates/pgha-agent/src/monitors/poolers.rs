@@ -170,7 +170,8 @@ async fn check_clients(
             Ok(true) => now,
         };
     }
-    Ok(pools.iter().find(|pool| pool.is_starved() || pool.longest_wait >= LONG_WAIT).map(|pool| {
+    let starved = pools.iter().find(|pool| pool.is_starved());
+    Ok(starved.or_else(|| pools.iter().find(|pool| pool.longest_wait >= LONG_WAIT)).map(|pool| {
         Finding::PoolerStarved {
             balancer,
             address,
