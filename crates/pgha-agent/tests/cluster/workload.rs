@@ -84,13 +84,16 @@ async fn each_holder_of_the_vacuum_horizon_is_named_in_turn() {
                       max_prepared_transactions = '2'\nwal_level = 'logical'";
     let (mut world, primary, standby) = two_members_with(|it| it.replace("[postgres.parameters]", parameters)).await;
     let (admin, _) = session(&mut world, &primary, "CREATE TABLE t (id int PRIMARY KEY)").await;
+    admin.batch_execute("SELECT pg_create_logical_replication_slot('cdc', 'pgoutput')").await.unwrap();
+    // The standby restarts to copy it.
+    let copied = "SELECT count(*)::text FROM pg_replication_slots WHERE slot_name = 'cdc'";
+    await_answer(&mut world, &standby, copied, "1").await;
+    admin.batch_execute("INSERT INTO t VALUES (0)").await.unwrap();
+    await_answer(&mut world, &standby, "SELECT count(*)::text FROM t", "1").await;
     let (report, reader) = session(&mut world, &standby, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1").await;
-    // A new logical slot begins at the feedback, so that must be the report's and no older one.
     let xmin = report.query_one("SELECT pg_snapshot_xmin(pg_current_snapshot())::text", &[]).await.unwrap();
     let feedback = "SELECT coalesce(max(xmin::text), '') FROM pg_replication_slots";
     await_answer(&mut world, &primary, feedback, xmin.get(0)).await;
-    admin.batch_execute("INSERT INTO t VALUES (0)").await.unwrap();
-    admin.batch_execute("SELECT pg_create_logical_replication_slot('cdc', 'pgoutput')").await.unwrap();
     admin.batch_execute("INSERT INTO t VALUES (1)").await.unwrap();
     admin.batch_execute("BEGIN; INSERT INTO t VALUES (2); PREPARE TRANSACTION 'it''s'").await.unwrap();
     let (_forgotten, writer) = session(&mut world, &primary, "BEGIN; INSERT INTO t VALUES (3)").await;
@@ -105,10 +108,12 @@ async fn each_holder_of_the_vacuum_horizon_is_named_in_turn() {
     let age = "DO $$ BEGIN FOR i IN 1..100000 LOOP PERFORM pg_current_xact_id(); COMMIT; END LOOP; END $$";
     admin.batch_execute(age).await.unwrap();
 
+    let remedy = await_remedy(&mut world, &primary, "vacuum_held_back", "logical slot cdc").await;
+    admin.batch_execute(&remedy).await.unwrap();
     await_remedy(&mut world, &primary, "vacuum_held_back", &format!("standby feedback in slot {standby}")).await;
     let remedy = await_remedy(&mut world, &standby, "vacuum_held_back", &reader).await;
     session(&mut world, &standby, &remedy).await;
-    for culprit in ["logical slot cdc", "prepared transaction it's", &writer] {
+    for culprit in ["prepared transaction it's", &writer] {
         let remedy = await_remedy(&mut world, &primary, "vacuum_held_back", culprit).await;
         admin.batch_execute(&remedy).await.unwrap();
     }
