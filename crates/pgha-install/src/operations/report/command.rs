@@ -73,7 +73,7 @@ pub(crate) async fn run(context: &Context, arguments: &ReportArgs, version: &str
     }
     let mut logs = files.create("logs.txt").map_err(failed)?;
     let selection = Selection { services: &[], level: Level::Info, text: String::new() };
-    let write = |entry: &Entry| writeln!(logs, "{}", files.redactor.text(entry.to_string()));
+    let write = |entry: &Entry| writeln!(logs, "{}", redact::log_line(files.redactor.text(entry.to_string())));
     Box::pin(timeline::merge(&remotes, &selection, arguments.period, &mut problems, write)).await.map_err(failed)?;
     logs.flush().map_err(failed)?;
     stages::disconnect(&remotes).await;

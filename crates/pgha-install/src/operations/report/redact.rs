@@ -5,6 +5,9 @@ use std::cmp::Reverse;
 use pgha_core::postgres::parameters::secret::{HIDDEN, may_be_secret};
 use serde_json::Value;
 
+/// What precedes a credential in a connection string or a line of `pg_hba.conf`.
+const CREDENTIAL_KEYS: [&str; 3] = ["password=", "passwd=", "secrets="];
+
 /// The known secrets in each notation, the longest first.
 pub(super) struct Redactor(Vec<String>);
 
@@ -40,6 +43,15 @@ pub(super) fn configuration(text: &str) -> Option<String> {
 pub(super) fn journal_line(mut line: Value) -> String {
     hide(&mut line, false);
     line.to_string()
+}
+
+/// A line of a log, which ends where a credential begins: after a failed login, PostgreSQL quotes the line of `pg_hba.conf`.
+pub(super) fn log_line(mut line: String) -> String {
+    let lower = line.to_ascii_lowercase();
+    if let Some(end) = CREDENTIAL_KEYS.into_iter().filter_map(|key| Some(lower.find(key)? + key.len())).min() {
+        line.replace_range(end.., HIDDEN);
+    }
+    line
 }
 
 /// `is_written`: operators write this document, so its keys tell what they hold.
@@ -79,7 +91,7 @@ fn hide(value: &mut Value, is_written: bool) {
 fn has_credential(text: &str) -> bool {
     let text = text.to_ascii_lowercase().replace(" =", "=");
     let mut authorities = text.split("://").skip(1).filter_map(|rest| rest.split('/').next());
-    ["password=", "passwd=", "secrets="].iter().any(|key| text.contains(key)) || authorities.any(|it| it.contains('@'))
+    CREDENTIAL_KEYS.iter().any(|key| text.contains(key)) || authorities.any(|it| it.contains('@'))
 }
 
 #[cfg(test)]
@@ -101,6 +113,14 @@ mod tests {
         let text = configuration(inventory).unwrap();
         assert!(!text.contains("needle"), "{text}");
         assert!(["5s", "1MB", "8GB", "all reject", "password = false"].iter().all(|it| text.contains(it)), "{text}");
+    }
+
+    #[test]
+    fn a_log_line_ends_where_a_credential_begins() {
+        let start = "DETAIL:  Connection matched pg_hba.conf line 9: \"host all all all radius radiussecrets=";
+        assert_eq!(log_line(format!("{start}needle radiusservers=a\"")), format!("{start}{HIDDEN}"));
+        let failed = "FATAL:  password authentication failed";
+        assert_eq!(log_line(failed.to_owned()), failed);
     }
 
     #[test]
