@@ -1,7 +1,7 @@
 //! What Debian's packages need before and after their installation. A host without apt gets none of it.
 
 use pgha_inventory::model::Host;
-use pgha_inventory::platform::package::LEGACY_TIME_ZONES;
+use pgha_inventory::platform::package::{EXPORTER, LEGACY_TIME_ZONES};
 
 use crate::host::facts::Facts;
 use crate::resource::{Command, Directory, File};
@@ -15,6 +15,7 @@ pub(crate) fn installs_packages(id: &str) -> bool {
     let paths = [" /etc/apt/", " /etc/pgha/repository.", " /etc/postgresql-common/"];
     // During a major upgrade, that file protects the old version until the members run the new one.
     ["prerequisites", "packages"].contains(&id)
+        || id.strip_prefix("mask ").and_then(|unit| unit.strip_suffix(".service")) == Some(EXPORTER)
         || (paths.iter().any(|path| id.contains(path)) && !id.ends_with(UNATTENDED_UPGRADES))
 }
 
