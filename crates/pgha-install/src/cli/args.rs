@@ -226,7 +226,7 @@ pub(crate) enum Verb {
     /// Rebuild the cluster around the survivors after most ZooKeeper servers are permanently lost
     #[command(after_help = recover::args::HELP)]
     Recover(RecoverArgs),
-    /// Restore the cluster, tables or a side copy to a point in time, or test that the backups restore
+    /// Restore the cluster, a database, tables or a side copy to a point in time, or test that the backups restore
     Restore(Box<RestoreArgs>),
     /// Show two sites, switch over between them, promote one after a disaster, or let one rejoin
     #[command(subcommand, after_help = site::args::HELP)]

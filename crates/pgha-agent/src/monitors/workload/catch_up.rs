@@ -62,7 +62,7 @@ pub(super) async fn run(context: &Context, may_work: &watch::Receiver<bool>) {
                     context.measurements.table_counters().settle(table, 0);
                 }
                 Err(error) => {
-                    tracing::debug!(table.database, table.oid, %error, "the maintenance of a table is postponed")
+                    tracing::debug!(table.database, table.oid, %error, "the maintenance of a table is postponed");
                 }
             }
             sleep(begun.elapsed().min(LONGEST_PAUSE)).await;

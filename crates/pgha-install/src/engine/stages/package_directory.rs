@@ -40,7 +40,7 @@ async fn offer(remote: &Remote<'_>, facts: &Facts) -> Result<BTreeMap<String, St
         Err(failure) if !facts.missing.is_empty() => return Err(failure),
         _ => return Ok(BTreeMap::new()),
     };
-    let optional = source.versions(&Vec::from_iter(facts.missing_optional.iter().cloned())).into_keys();
+    let optional = source.versions(&facts.missing_optional.iter().cloned().collect::<Vec<_>>()).into_keys();
     let missing: Vec<String> = facts.missing.iter().cloned().chain(optional).collect();
     source.check(&missing).await?;
     Ok(source.versions(&missing))
