@@ -293,20 +293,16 @@ fn blackout(trial: &Trial<'_>) -> Result<Option<f64>> {
 fn power_on(trial: &Trial<'_>) -> Result<Option<f64>> {
     let Trial { scene, victim: host, .. } = trial;
     lose_power(host, || trial.await_recovery())?;
-    // A base backup streams, too.
+    // It waits in the server, because a login for each check would take CPU time from the rejoin. A base backup streams, too.
     let streams = format!(
-        "select count(*) from pg_stat_replication where client_addr = '{}' and state = 'streaming' and application_name \
-         <> 'pg_basebackup'",
+        "do $$ begin while not exists (select from pg_stat_replication where client_addr = '{}' and state = 'streaming' and \
+         application_name <> 'pg_basebackup') loop perform pg_sleep(0.02), pg_stat_clear_snapshot(); end loop; end $$",
         host.address()
     );
     let begun = Instant::now();
     host.power_on_only()?;
     let seen = until(&format!("streaming to {}", host.name()), COMPLETE, || {
-        Ok(match scene.cluster.write(&streams) {
-            Ok(rows) if rows == [[Some("1".to_owned())]] => Ok(Instant::now()),
-            Ok(rows) => Err(format!("{rows:?}")),
-            Err(error) => Err(error.to_string()),
-        })
+        Ok(scene.cluster.write(&streams).map(|_| Instant::now()).map_err(|error| error.to_string()))
     })?;
     host.await_ready()?;
     Ok(Some(seen.saturating_duration_since(begun).as_secs_f64()))
