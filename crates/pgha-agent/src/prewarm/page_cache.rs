@@ -15,7 +15,7 @@ use nix::sys::resource::{UsageWho, getrusage};
 use rustix::fs::{Advice, fadvise};
 
 use super::plan::{BLOCK_BYTES, Segment};
-use super::state::{Prewarm, Warmth};
+use super::state::{Duty, Prewarm, Warmth};
 
 /// The requests in flight, in the background and in a hurry. A commit's `fsync` can queue behind them.
 const DEPTH: usize = 4;
@@ -30,6 +30,7 @@ const LEAST_WORK: Duration = Duration::from_millis(2);
 /// Reads all segments once. It blocks on the disk, so it needs a thread of its own.
 pub(crate) async fn load(data_dir: &Path, segments: &[Segment], prewarm: &Prewarm) -> Warmth {
     let (mut warmth, mut working_since) = (Warmth::default(), Instant::now());
+    let is_promoted = *prewarm.duty.borrow() == Duty::Primary;
     for segment in segments {
         // The relation may have been dropped, or not be replayed yet.
         let Ok(file) = File::open(data_dir.join(&segment.path)) else { continue };
@@ -41,6 +42,9 @@ pub(crate) async fn load(data_dir: &Path, segments: &[Segment], prewarm: &Prewar
             let bytes: u64 = batch.iter().map(length).sum();
             warmth.hot_bytes += bytes;
             warmth.cached_bytes += read(&file, batch).map_or(0, |missing| bytes.saturating_sub(missing));
+            if is_promoted {
+                activate(&file, batch);
+            }
             let worked = working_since.elapsed();
             if worked >= LEAST_WORK {
                 prewarm.pause(worked * PAUSE_FACTOR).await;
@@ -64,6 +68,17 @@ fn read(file: &File, requests: &[Range<u32>]) -> io::Result<u64> {
         }
     }
     Ok(missing)
+}
+
+/// A second read moves a page to the kernel's active list. Otherwise the WAL that a new primary archives again would displace it.
+fn activate(file: &File, requests: &[Range<u32>]) {
+    let mut buffer = Vec::new();
+    for request in requests {
+        buffer.resize(usize::try_from(length(request)).unwrap_or_default(), 0_u8);
+        for _ in 0..2 {
+            let _ = file.read_at(&mut buffer, u64::from(request.start) * BLOCK_BYTES);
+        }
+    }
 }
 
 fn length(request: &Range<u32>) -> u64 {
