@@ -18,13 +18,13 @@ pub(crate) async fn run(context: &Context, arguments: &[String]) -> Result<Outco
     let cluster = pgha_inventory::load_without_files(&context.options.inventory, &context.inventory_text()?)?;
     let session = first_member(context, &cluster).await?;
     let words: Vec<String> = arguments.iter().map(|word| quote(word)).collect();
-    let size = console::Term::stdout().size_checked().filter(|_| io::stdin().is_terminal());
+    let size = (io::stdin().is_terminal() && io::stdout().is_terminal()).then(|| console::Term::stdout().size());
     let terminal = size.map(|(rows, columns)| Terminal { rows, columns });
     let status = session.attach(&format!("exec pghactl {}", words.join(" ")), terminal, TIMEOUT).await;
     session.close().await;
     match status.map_err(CommandError::failed)? {
         0 => Ok(Outcome::Done(0)),
-        2 => Err(CommandError::usage("pghactl has rejected the command line")),
+        2 => Err(CommandError::usage("invalid usage of pghactl")),
         _ => Ok(Outcome::Failed),
     }
 }

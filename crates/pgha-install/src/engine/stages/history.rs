@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use futures_util::future::join_all;
 
 use super::hosts::{Hosts, RunOptions};
+use super::requests::record_request;
 use crate::engine::apply::store_state;
 use crate::engine::outcome::Outcome;
 use crate::host::applied::{History, Keys, Undone};
@@ -94,7 +95,12 @@ pub(super) async fn record(hosts: &Hosts<'_>, facts: &BTreeMap<String, Facts>, r
     }
     let installation = blueprint.secrets.installation();
     let mut history = History::of(facts, installation);
-    history.record(&Keys::of(&blueprint.cluster.text, &blueprint.cluster, installation), run);
+    let changed = history.record(&Keys::of(&blueprint.cluster.text, &blueprint.cluster, installation), run);
+    // The other verbs edit the inventory themselves, and may find no agent running.
+    if options.verb == "apply" && !changed.is_empty() {
+        let paths: Vec<String> = changed.into_iter().take(SHOWN).collect();
+        Box::pin(record_request(hosts, &format!("pgha-install changes {}", paths.join(" ")))).await;
+    }
     let staying = remotes.iter().filter(|remote| !blueprint.leaving.has(remote.host)).collect();
     store_state(staying, facts, reporter, APPLIED, history.text()).await.map_err(|failure| hosts.fail(failure))
 }

@@ -21,6 +21,7 @@ mod hosts;
 mod package_directory;
 mod plan;
 mod preflight;
+mod requests;
 mod sources;
 mod versions;
 
@@ -36,5 +37,6 @@ pub(crate) use history::{outdated_inventory, require_current_databases};
 pub(crate) use hosts::{Hosts, RunOptions};
 pub(crate) use plan::{MAX_PASSES, plan, plan_maintenance, show_plan};
 pub(crate) use preflight::{preflight, preflight_failures, probe_ports};
+pub(crate) use requests::record_request;
 pub(crate) use sources::query_sources;
 pub(crate) use versions::{probe_versions, version_failures};

@@ -3,7 +3,7 @@
 //! A copy has seen a revision if it has a value which that revision was the first to set. It is behind if it has an earlier
 //! value of a key that was changed after the last revision it has seen.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -68,15 +68,17 @@ impl History {
         serde_json::to_string(self).unwrap_or_default() + "\n"
     }
 
-    /// Adds a revision if `keys` differ from the last one.
-    pub(crate) fn record(&mut self, keys: &Keys<'_>, run: &RunRecord) {
+    /// Adds a revision if `keys` differ from the last one. Returns the paths of the changed keys, unless it is the first.
+    pub(crate) fn record(&mut self, keys: &Keys<'_>, run: &RunRecord) -> BTreeSet<String> {
         let mut current: BTreeMap<&Key, Option<&String>> = keys.values.keys().map(|key| (key, None)).collect();
         current.extend(self.revisions.iter().flat_map(|it| &it.changes).map(|(key, value)| (key, value.as_ref())));
         let changed = current.into_iter().filter(|(key, value)| keys.values.get(*key) != *value);
         let changes: Vec<_> = changed.map(|(key, _)| (key.clone(), keys.values.get(key).cloned())).collect();
+        let paths = changes.iter().filter(|_| !self.revisions.is_empty()).map(|(key, _)| key.path.clone()).collect();
         if !changes.is_empty() {
             self.revisions.push(Revision { at: run.at.clone(), by: run.by.clone(), verb: run.verb.clone(), changes });
         }
+        paths
     }
 
     /// What a run with the inventory `file` would undo. `applied` is that inventory after the command's own edits, as by

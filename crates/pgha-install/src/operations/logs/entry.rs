@@ -12,7 +12,8 @@ use serde_json::Value;
 pub(super) const FIELDS: &str = "MESSAGE,PRIORITY,UNIT,_SYSTEMD_UNIT";
 
 /// What a healthy cluster logs all the time: how the name of a service begins, and a part of the message.
-const ROUTINE: [(&str, &str); 11] = [
+const ROUTINE: [(&str, &str); 12] = [
+    ("postgres", "LOG:  replication connection authorized"),
     ("postgres", "LOG:  connection "),
     ("postgres", "LOG:  disconnection: "),
     ("postgres", "LOG:  checkpoint "),
@@ -27,8 +28,11 @@ const ROUTINE: [(&str, &str); 11] = [
 ];
 
 /// PgBouncer logs the agent's test login as a warning. Version 1.18 does not name an unknown user.
-const PROBES: [[&str; 2]; 2] =
-    [[" postgres/pgha_pooler_probe@", "pooler error: "], [" postgres/(nouser)@", "pooler error: no such user"]];
+const PROBES: [[&str; 2]; 3] = [
+    ["tls_sbufio_recv: ", "unexpected eof"],
+    [" postgres/pgha_pooler_probe@", "pooler error: "],
+    [" postgres/(nouser)@", "pooler error: no such user"],
+];
 
 /// Within this time, a line without a level continues the previous one of its service, as a `DETAIL` or a stack trace does.
 const CONTINUATION: SignedDuration = SignedDuration::from_millis(100);

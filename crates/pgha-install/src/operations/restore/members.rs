@@ -1,8 +1,5 @@
 //! The start of every form of `restore`: checks the arguments, then connects, locks and inspects the members.
 
-use std::time::Duration;
-
-use pgha_client::Client;
 use pgha_ssh::quote;
 
 use super::member::{self, InspectedMember};
@@ -11,9 +8,6 @@ use crate::engine::command::error::CommandError;
 use crate::engine::command::inputs::find_host;
 use crate::engine::outcome::Outcome;
 use crate::engine::stages::{self, Hosts};
-use crate::host::agents::Agents;
-
-const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// `named` is the member that the command line names.
 pub(super) async fn with_members(
@@ -49,9 +43,5 @@ pub(super) async fn with_members(
 async fn record(hosts: &Hosts<'_>) {
     let words = std::env::args_os().skip(1).map(|word| quote(&word.to_string_lossy()));
     let command = words.fold("pgha-install".to_owned(), |command, word| format!("{command} {word}"));
-    let mut agents = Agents::new(hosts.members(), RECORD_TIMEOUT);
-    let send = async |client: &Client| client.record_command(&command).await;
-    if let Err(refusal) = agents.send(&hosts.blueprint.secrets, send).await {
-        hosts.remark(format!("`pghactl history` will not list this restore: {}", refusal.cause));
-    }
+    stages::record_request(hosts, &command).await;
 }

@@ -102,7 +102,7 @@ pub(super) fn who_did_it(site: &Site<'_>) -> Result<String> {
     let alice_at = format!("alice@{}", host.name());
     until("the requests", CONVERGED, || {
         let history = alice("/usr/local/bin/pghactl history")?;
-        let requests: [&[&str]; 2] = [&["bob@", " via ops@", "work_mem=6MB"], &[&alice_at, "| ok ", "switchover"]];
+        let requests: [&[&str]; 2] = [&["bob@", "postgres.parameters.work_mem"], &[&alice_at, "| ok ", "switchover"]];
         Ok(if has_in_order(&history, &requests) { Ok(()) } else { Err(history) })
     })?;
     let own = alice("sudo -n /usr/local/bin/pgha-agent logs")?;
@@ -116,7 +116,8 @@ pub(super) fn who_did_it(site: &Site<'_>) -> Result<String> {
 /// It covers the agent's checks that are due once a minute.
 pub(super) fn idle_log(site: &Site<'_>) -> Result<String> {
     let primary = scene::cluster(site)?.await_complete(CONVERGED)?.primary;
-    thread::sleep(Duration::from_secs(80));
+    // The poolers close the sessions of the installer's checks after a minute.
+    thread::sleep(Duration::from_secs(135));
     let text = logs(site, &["--host", &primary, "--since", "65s", "--level", "info"])?.text;
     // The poolers' statistics remain, and whatever an overloaded host causes.
     let logins = text.lines().filter(|line| line.contains("connection authorized")).count();
