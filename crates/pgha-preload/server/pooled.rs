@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
 use crate::environment::{POOLED_QUERY, POOLED_STATEMENTS};
 use crate::postgres;
 
-/// Further parameters would be reset, and the pooler told so.
+/// Further parameters would be reset, and the change reported to the pooler.
 const MOST_PARAMETERS: usize = 16;
 
 /// PgBouncer names a shared statement with this and a number.
@@ -18,7 +18,7 @@ const SHARED_PREFIX: &[u8] = b"PGBOUNCER_";
 
 /// What the pooler tracks.
 struct Tracked {
-    /// Each with whether the pooler has been told of a change. Otherwise it assumes the default.
+    /// Each with whether a change was reported to the pooler, which otherwise assumes the default.
     parameters: Vec<(CString, AtomicBool)>,
     statements: bool,
 }
