@@ -59,7 +59,7 @@ defaults! {
     Stored "tcp_keepalives_idle" = "30", "0", "Frees the locks of an idle session whose host is unreachable for 2 minutes, and outlasts an outage of 80 s. A slow client answers the probes and stays.";
     Stored "tcp_keepalives_interval" = "10", "0", "See `tcp_keepalives_idle`.";
     Stored "wal_compression" = "lz4", "off", "`wal_log_hints` and checksums add full-page images to WAL.";
-    Both "wal_keep_size" = "64MB", "0", "Covers the moments in which a standby has no slot yet. It is small because `pg_rewind` copies all of `pg_wal`.";
+    Both "wal_keep_size" = "64MB", "0", "Covers the moments in which a standby has no slot yet.";
     Both "wal_level" = "replica", "replica", "";
     Agent "wal_retrieve_retry_interval" = "500ms", "5s", "A standby reconnects sooner. A failed subscription worker also restarts sooner.";
 }
