@@ -8,7 +8,7 @@ use pgha_sim::reach::Reached;
 use pgha_sim::scenario::{ADOPTION_SEEDS, DISTURBANCE_SEEDS, FITNESS_SEEDS, POOLER_SEEDS, RESTORE_SEEDS, Scenario};
 use pgha_sim::{
     history::{Sweep, play, sweep},
-    scenario::{CLOSED_SEEDS, DELAY_SEEDS, HANDOVER_SEEDS, SITE_SEEDS, UPGRADE_SEEDS},
+    scenario::{CLOSED_SEEDS, DELAY_SEEDS, HANDOVER_SEEDS, SEPARATION_SEEDS, SITE_SEEDS, UPGRADE_SEEDS, ZONE_SEEDS},
 };
 
 /// Histories in which every decision is reached: the rarest one comes about once in 400.
@@ -36,6 +36,10 @@ const DELAYED: usize = 100;
 const CLOSED: usize = 200;
 /// The same for the histories in which a standby fails during a planned stop.
 const HANDOVERS: usize = 200;
+/// The same for the histories with zones.
+const WITH_ZONES: usize = 200;
+/// The same for the histories in which primaries move ZooKeeper's leader off their hosts.
+const SEPARATIONS: usize = 300;
 
 /// Within so many histories every mutant is found: the best hidden one shows about once in 900.
 const FOUND_WITHIN: usize = 20_000;
@@ -49,7 +53,7 @@ fn threads() -> usize {
 
 #[test]
 fn seeds_that_ever_failed_hold() {
-    let seeds = include_str!("../seeds.txt").lines().filter(|line| !line.starts_with('#'));
+    let seeds = include_str!("../../seeds.txt").lines().filter(|line| !line.starts_with('#'));
     for seed in seeds {
         let seed = seed.trim().parse().expect("a number");
         let outcome = play(Scenario::of(seed), None, false);
@@ -80,6 +84,8 @@ fn sweep_first(share: usize) -> Sweep {
         (HANDOVER_SEEDS, HANDOVERS),
         (ADOPTION_SEEDS, ADOPTIONS),
         (UPGRADE_SEEDS, UPGRADES),
+        (ZONE_SEEDS, WITH_ZONES),
+        (SEPARATION_SEEDS, SEPARATIONS),
     ];
     let seeds = kinds.into_iter().flat_map(move |(first, count)| (first..).take(count / share));
     let sweep = sweep(seeds, threads(), None, 1, |_| {});
@@ -130,7 +136,7 @@ fn every_mutant_is_found() {
     let known = std::fs::read_to_string(path).unwrap_or_default();
     let known: BTreeMap<_, _> = known.lines().filter_map(|line| line.split_once(' ')).collect();
     let mut page =
-        String::from("# Each mutant, and a seed that finds it: see every_mutant_is_found in tests/sweep.rs.\n");
+        String::from("# Each mutant, and a seed that finds it: see every_mutant_is_found in tests/simulator/sweep.rs.\n");
     let mut missed = Vec::new();
     for mutant in Mutant::value_variants() {
         let name = mutant.to_possible_value().expect("it has a name").get_name().to_owned();
