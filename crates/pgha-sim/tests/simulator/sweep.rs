@@ -135,8 +135,9 @@ fn every_mutant_is_found() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/mutants.txt");
     let known = std::fs::read_to_string(path).unwrap_or_default();
     let known: BTreeMap<_, _> = known.lines().filter_map(|line| line.split_once(' ')).collect();
-    let mut page =
-        String::from("# Each mutant, and a seed that finds it: see every_mutant_is_found in tests/simulator/sweep.rs.\n");
+    let mut page = String::from(
+        "# Each mutant, and a seed that finds it: see every_mutant_is_found in tests/simulator/sweep.rs.\n",
+    );
     let mut missed = Vec::new();
     for mutant in Mutant::value_variants() {
         let name = mutant.to_possible_value().expect("it has a name").get_name().to_owned();

@@ -20,8 +20,12 @@ fn main() -> ExitCode {
 
 /// Returns only on failure. Cargo explains a failed build itself.
 fn launch() -> io::Result<()> {
-    let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    if !Command::new(cargo).args(BUILD).status()?.success() {
+    let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    // As xtask builds the tests. The other tasks must work without clippy.
+    if env::args_os().any(|argument| argument == "test") {
+        cargo.env("RUSTC_WORKSPACE_WRAPPER", "clippy-driver");
+    }
+    if !cargo.args(BUILD).status()?.success() {
         return Ok(());
     }
     Err(Command::new(env::current_exe()?.with_file_name("xtask")).args(env::args_os().skip(1)).exec())

@@ -5,16 +5,16 @@
 use std::{collections::BTreeSet, process::ExitCode};
 
 use anyhow::{Result, ensure};
+use nix::unistd::gettid;
 use pgha_lab::release;
 
 use super::{
     deny, shellcheck,
     stages::{Stages, beside},
-    suites::{self, Suite, Suites},
+    suites::{self, Suite, Suites, Targets},
 };
 use crate::{circles, shell};
 
-const INSTALLER: &str = "pgha-install";
 const SIMULATOR: &str = "pgha-sim";
 
 /// The agent's process tests in the gate: at least one of each module. The group `agent` runs the others.
@@ -87,53 +87,56 @@ pub(super) fn run() -> Result<ExitCode> {
     Ok(stages.finish())
 }
 
+/// The tests of clusters mostly wait, so they come first, and the other tests are built meanwhile.
 fn all(stages: &Stages) -> Option<()> {
     stages.run("rustfmt", || shell::run(shell::cargo().args(["fmt", "--all", "--check"])))?;
     stages.run("circles", circles::run)?;
-    let packages = || {
+    let lab = stages.run("build pgha-lab", || build(Targets::Lab))?.binaries.join("pgha-lab");
+    let prepare = || {
         stages.run("packages", || suites::install_packages(&["shellcheck"]))?;
         stages.run("cargo deny", deny::run)?;
-        stages.run("shellcheck", shellcheck::run)
+        stages.run("shellcheck", shellcheck::run)?;
+        stages.run("lab image", || shell::run(shell::as_root(&lab).arg("image")))
     };
-    let suites = beside(packages, || stages.run("build tests", Suites::build))?;
-    let image =
-        || stages.run("lab image", || shell::run(shell::as_root(suites.binaries.join("pgha-lab")).arg("image")));
-    let others = || unit(&suites, |suite| suite.package != INSTALLER).and_then(|()| doctests());
-    beside(image, || stages.run("unit tests", others))?;
-    // These mostly wait for PostgreSQL and SSH, while the simulator only computes.
-    let installer = || stages.run("installer unit tests", || unit(&suites, |suite| suite.package == INSTALLER));
-    let tests = || {
-        beside(installer, || stages.run("simulator", || integration(&suites, |suite| suite.package == SIMULATOR)))?;
-        stages.run("process tests", || process(&suites))?;
-        stages.run("agent process tests", || agent(&suites))
-    };
-    // Not earlier: the doctests would wait for cargo's lock on the build directory.
-    beside(|| stages.run("clippy", clippy), tests)?;
-    stages.run("story on lab hosts", || {
-        shell::test(suites.cluster()?.group("story", release::current(), &suites.binaries))
-    })
+    let ((), clusters) = beside(prepare, || stages.run("build cluster tests", || build(Targets::Clusters)))?;
+
+    let others = || stages.run("build other tests", || when_idle(|| build(Targets::All)));
+    let (suites, ()) = beside(others, || {
+        stages.run("agent process tests", || agent(&clusters))?;
+        stages.run("story on lab hosts", || {
+            shell::test(clusters.cluster()?.group("story", release::current(), &clusters.binaries))
+        })
+    })?;
+
+    let simulate = || integration(&suites, |suite| suite.package == SIMULATOR);
+    let simulator = || stages.run("simulator", || when_idle(simulate));
+    beside(simulator, || {
+        stages.run("unit tests", || unit(&suites))?;
+        stages.run("process tests", || process(&suites))
+    })?;
+    Some(())
 }
 
-/// With `SCHED_IDLE`, so that it uses the CPU time that the tests leave while they wait.
-fn clippy() -> Result<()> {
-    let mut cargo = shell::command("chrt");
-    cargo.args(["--idle", "0"]).arg(shell::cargo().get_program());
-    shell::run(cargo.args(["clippy", "--workspace", "--all-targets", "--quiet", "--", "-D", "warnings"]))
+fn build(targets: Targets) -> Result<Suites> {
+    let suites = Suites::build(targets)?;
+    suites::deny_warnings(targets.cargo())?;
+    Ok(suites)
 }
 
-fn unit(suites: &Suites, wanted: impl Fn(&Suite) -> bool) -> Result<()> {
-    for suite in suites.all.iter().filter(|suite| suite.target.is_none() && wanted(suite)) {
+/// Uses the CPU time that other tests leave while they wait: their leases must not expire for lack of it. The calling thread
+/// stays at `SCHED_IDLE`, and its processes inherit that.
+fn when_idle<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
+    shell::run(shell::command("chrt").args(["--idle", "--pid", "0"]).arg(gettid().to_string()))?;
+    work()
+}
+
+fn unit(suites: &Suites) -> Result<()> {
+    for suite in suites.all.iter().filter(|suite| suite.target.is_none()) {
         let mut test = suite.command();
         test.arg("--quiet");
         shell::test(test)?;
     }
     Ok(())
-}
-
-fn doctests() -> Result<()> {
-    let mut examples = shell::cargo();
-    examples.args(["test", "--workspace", "--quiet", "--doc"]);
-    shell::test(examples)
 }
 
 /// As root, because some start servers that have a user of their own.

@@ -17,7 +17,7 @@ use super::{
     gate::AGENT_TESTS,
     releases::{RELEASES, Release},
     stages::{REPORT, Stages, beside},
-    suites::{self, Suite, Suites},
+    suites::{self, Suite, Suites, Targets},
     versions::POSTGRES,
 };
 use crate::{package, packages, shell, stage};
@@ -126,7 +126,7 @@ pub(super) fn run(groups: &[Group], section: Option<&str>, is_debug: bool) -> Re
     let machines =
         if groups.contains(&Group::Lab) { pgha_lab::requirements::missing_machine_packages() } else { Vec::new() };
     let packages = || stages.run("packages", || suites::install_packages(&machines));
-    let Some(suites) = beside(packages, || stages.run("build tests", Suites::build)) else {
+    let Some(((), suites)) = beside(packages, || stages.run("build tests", || Suites::build(Targets::All))) else {
         return Ok(stages.finish());
     };
     // Before the release build: a typo must not cost minutes.
@@ -163,7 +163,7 @@ pub(super) fn times(groups: &[Group]) -> Result<()> {
 
 /// Prints each group with its sections.
 pub(super) fn list(groups: &[Group]) -> Result<()> {
-    let suites = Suites::build()?;
+    let suites = Suites::build(Targets::All)?;
     for group in or_all(groups) {
         println!("{}", group.name());
         for section in group.sections(&suites)? {

@@ -101,13 +101,15 @@ impl Stages {
     }
 }
 
-/// Runs both at once. Work beside the tests of a cluster needs `SCHED_IDLE`: leases would expire while the members wait
-/// for a CPU.
-pub(super) fn beside<T>(background: impl FnOnce() -> Option<()> + Send, main: impl FnOnce() -> Option<T>) -> Option<T> {
+/// Runs both at once, `background` in a thread of its own.
+pub(super) fn beside<B: Send, T>(
+    background: impl FnOnce() -> Option<B> + Send,
+    main: impl FnOnce() -> Option<T>,
+) -> Option<(B, T)> {
     thread::scope(|scope| {
         let background = scope.spawn(background);
         let value = main();
-        background.join().unwrap_or_else(|panic| panic::resume_unwind(panic)).and(value)
+        background.join().unwrap_or_else(|panic| panic::resume_unwind(panic)).zip(value)
     })
 }
 
@@ -122,7 +124,7 @@ mod tests {
         let target = tempfile::tempdir().unwrap();
         let stages = Stages::new(target.path()).unwrap();
         let run = || {
-            beside(|| stages.run("broken", || Err(anyhow!("no"))), || stages.run("sound", || Ok(())))?;
+            beside(|| stages.run::<()>("broken", || Err(anyhow!("no"))), || stages.run("sound", || Ok(())))?;
             stages.run("later", || Ok(()))
         };
         assert_eq!(run(), None);

@@ -1,6 +1,6 @@
 //! The test executables of the workspace, and what they need on this machine.
 //!
-//! They are built in one call and run directly. Cargo can select a package only with `--package`, which resolves other
+//! They are built with `--workspace` and run directly. Cargo can select a package only with `--package`, which resolves other
 //! features and rebuilds the dependencies.
 
 use std::{
@@ -10,6 +10,7 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use pgha_lab::release::Debian;
+use serde_json::Value;
 
 use crate::{packages, shell};
 
@@ -39,6 +40,40 @@ pub(super) fn install_packages(more: &[&str]) -> Result<()> {
     packages::ensure(&[&pgha_lab::requirements::missing_packages()[..], &SERVERS, more].concat())
 }
 
+/// What to build. Each has a test, without which cargo would resolve other features.
+#[derive(Clone, Copy)]
+pub(super) enum Targets {
+    /// The program `pgha-lab`.
+    Lab,
+    /// All programs, the agent's process tests, and the groups on lab hosts.
+    Clusters,
+    All,
+}
+
+impl Targets {
+    /// Clippy compiles the workspace, as in the launcher: `cargo clippy` would analyze it and all dependencies a second time.
+    pub(super) fn cargo(self) -> Command {
+        let targets: &[&str] = match self {
+            Self::Lab => &["--bin=pgha-lab", "--test=manual"],
+            Self::Clusters => &["--bins", "--test=cluster"],
+            Self::All => &["--lib", "--bins", "--tests", "--examples"],
+        };
+        let mut cargo = shell::cargo();
+        cargo.args(["build", "--workspace", "--quiet"]).args(targets).env("RUSTC_WORKSPACE_WRAPPER", "clippy-driver");
+        cargo
+    }
+}
+
+/// Repeats a finished build, whose warnings cargo has cached.
+pub(super) fn deny_warnings(mut build: Command) -> Result<()> {
+    let text = shell::read(build.arg("--message-format=json"))?;
+    let messages: Result<Vec<Value>, _> = text.lines().map(serde_json::from_str).collect();
+    let messages = messages.context("reading cargo's messages")?;
+    let warnings: String = messages.iter().filter_map(|message| message["message"]["rendered"].as_str()).collect();
+    ensure!(warnings.is_empty(), "the gate allows no warning of rustc or clippy:\n{}", warnings.trim_end());
+    Ok(())
+}
+
 /// One test executable.
 pub(super) struct Suite {
     pub(super) package: String,
@@ -48,7 +83,7 @@ pub(super) struct Suite {
     directory: PathBuf,
 }
 
-/// All of them.
+/// Those of one build.
 pub(super) struct Suites {
     pub(super) all: Vec<Suite>,
     /// The debug binaries that were built with them.
@@ -56,8 +91,8 @@ pub(super) struct Suites {
 }
 
 impl Suites {
-    pub(super) fn build() -> Result<Self> {
-        let built = shell::build(shell::cargo().args(["test", "--workspace", "--no-run", "--quiet"]))?;
+    pub(super) fn build(targets: Targets) -> Result<Self> {
+        let built = shell::build(&mut targets.cargo())?;
         let (tests, binaries): (Vec<_>, Vec<_>) = built.into_iter().partition(|artifact| artifact.is_test);
         let binaries: Vec<PathBuf> = binaries.into_iter().map(|artifact| artifact.executable).collect();
         let suite = |artifact: shell::Artifact| Suite {
@@ -68,7 +103,7 @@ impl Suites {
         };
         let mut all: Vec<Suite> = tests.into_iter().map(suite).collect();
         all.sort_by(|one, other| (&one.package, &one.target).cmp(&(&other.package, &other.target)));
-        Ok(Self { all, binaries: shell::directory(&binaries, "pgha-guard")? })
+        Ok(Self { all, binaries: shell::directory(&binaries, "pgha-lab")? })
     }
 
     /// The agent's process tests.
@@ -148,4 +183,26 @@ impl Suite {
 
 fn group_arguments(name: &str) -> [String; 3] {
     ["--ignored".to_owned(), "--exact".to_owned(), format!("group_{}", name.replace('-', "_"))]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// With the real cargo and clippy, because the gate would pass silently if either behaved otherwise.
+    #[test]
+    fn a_cached_build_still_has_the_warnings_of_clippy() {
+        let package = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| std::fs::write(package.path().join(name), text).unwrap();
+        write("Cargo.toml", "[package]\nname = 'linted'\nedition = '2024'\n[lib]\npath = 'lib.rs'\n[workspace]\n");
+        write("lib.rs", "pub fn one() -> u8 { return 1; }\n");
+        let cargo = || {
+            let mut cargo = Targets::All.cargo();
+            cargo.current_dir(package.path()).env("CARGO_TARGET_DIR", package.path().join("target"));
+            cargo
+        };
+        shell::read(&mut cargo()).unwrap();
+        let error = deny_warnings(cargo()).unwrap_err().to_string();
+        assert!(error.contains("unneeded `return` statement"), "{error}");
+    }
 }
