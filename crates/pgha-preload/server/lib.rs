@@ -23,6 +23,7 @@ mod phase;
 mod pooled;
 mod postgres;
 mod replication;
+mod shared;
 mod slot;
 mod sql;
 mod wait;

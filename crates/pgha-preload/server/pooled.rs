@@ -5,16 +5,13 @@
 use std::ffi::CString;
 use std::sync::OnceLock;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU8};
 
 use crate::environment::{POOLED_QUERY, POOLED_STATEMENTS};
-use crate::postgres;
+use crate::{postgres, shared};
 
 /// Further parameters would be reset, and the change reported to the pooler.
 const MOST_PARAMETERS: usize = 16;
-
-/// PgBouncer names a shared statement with this and a number.
-const SHARED_PREFIX: &[u8] = b"PGBOUNCER_";
 
 /// What the pooler tracks.
 struct Tracked {
@@ -32,11 +29,6 @@ static NEEDS_TRANSACTION: AtomicBool = AtomicBool::new(false);
 static IS_RESETTING: AtomicBool = AtomicBool::new(false);
 /// The unnamed statement was parsed before the last reset. Only PostgreSQL's main loop can drop it.
 static UNNAMED_IS_FOREIGN: AtomicBool = AtomicBool::new(false);
-/// A shared statement fails from now on, and the pooler would never prepare it again.
-static HAS_BROKEN_STATEMENT: AtomicBool = AtomicBool::new(false);
-/// A shared statement has a literal such as `'now'`, which gets its value when the statement is analyzed.
-static HAS_RELATIVE_TIME: AtomicBool = AtomicBool::new(false);
-static LITERAL_SETTINGS: AtomicU64 = AtomicU64::new(0);
 
 /// A utility statement is about to run, possibly inside a function.
 pub(crate) fn utility(tag: &[u8]) {
@@ -54,15 +46,11 @@ pub(crate) fn message(kind: u8, body: &[u8]) {
     match kind {
         // `ParseComplete` and `BindComplete`.
         b'1' if postgres::follow_unnamed_statement() => UNNAMED_IS_FOREIGN.store(false, Relaxed),
-        // A client that prepares the same text later gets this statement, whatever has changed since.
-        b'1' if tracked.statements => {
-            postgres::guard_parameter_types(SHARED_PREFIX);
-            HAS_RELATIVE_TIME.fetch_or(postgres::with_query(relative_time).is_some(), Relaxed);
-        }
+        b'1' if tracked.statements => shared::parsed(),
         b'2' if UNNAMED_IS_FOREIGN.load(Relaxed) && postgres::binds_unnamed_statement() => {
             postgres::fail_without_unnamed_statement();
         }
-        b'C' => replan_for_other_literals(),
+        b'2' if tracked.statements && !postgres::binds_unnamed_statement() => shared::bound(),
         b'S' => {
             for (name, is_changed) in &tracked.parameters {
                 is_changed.fetch_or(body.starts_with(name.as_bytes_with_nul()), Relaxed);
@@ -70,28 +58,13 @@ pub(crate) fn message(kind: u8, body: &[u8]) {
         }
         // The client's transaction is over, so this error is not for it.
         b'E' if IS_RESETTING.swap(false, Relaxed) => postgres::exit("pgha cannot reset this pooled session"),
-        b'E' if tracked.statements && breaks_statement(body) => HAS_BROKEN_STATEMENT.store(true, Relaxed),
-        b'Z' if HAS_BROKEN_STATEMENT.load(Relaxed) => {
+        b'E' if tracked.statements => shared::failed(body),
+        b'Z' if shared::is_broken() => {
             postgres::exit("pgha ends this pooled session, because a shared prepared statement no longer works")
         }
         b'Z' if body == b"I" => reset(tracked),
         _ => {}
     }
-}
-
-/// Whether an error says that a statement's types have changed, or that it was deallocated without the pooler's knowledge.
-fn breaks_statement(error: &[u8]) -> bool {
-    let has = |field: &[u8]| error.split(|byte| *byte == 0).any(|it| it == field);
-    let is_shared = || error.windows(SHARED_PREFIX.len()).any(|it| it == SHARED_PREFIX);
-    has(b"RRevalidateCachedQuery") || has(b"RFetchPreparedStatement") && is_shared()
-}
-
-/// Finds a string that begins with a relative time.
-fn relative_time(query: &str) -> Option<usize> {
-    query.split('\'').skip(1).position(|text| {
-        let word = text.split_ascii_whitespace().next().unwrap_or_default();
-        ["now", "today", "tomorrow", "yesterday"].iter().any(|it| word.eq_ignore_ascii_case(it))
-    })
 }
 
 /// Any message of the first query will do, so the session is reset even if that query fails.
@@ -100,7 +73,9 @@ fn recognize(kind: u8) {
         (ready @ 0..2, b'Z') => READY.store(ready + 1, Relaxed),
         (1, _) if !postgres::is_walsender() => {
             if let Some(tracked) = postgres::with_query(parse) {
-                TRACKED.get_or_init(|| tracked);
+                if TRACKED.get_or_init(|| tracked).statements {
+                    postgres::intercept_analysis(shared::analyzed);
+                }
             }
         }
         _ => {}
@@ -132,19 +107,7 @@ fn reset(tracked: &Tracked) {
             }
         }
         postgres::report_settings();
-        replan_for_other_literals();
-        if HAS_RELATIVE_TIME.load(Relaxed) {
-            postgres::discard_plans();
-        }
     });
     UNNAMED_IS_FOREIGN.store(true, Relaxed);
     IS_RESETTING.store(false, Relaxed);
-}
-
-/// A cached plan has the values of its date and time literals, as they were read with the settings of another client.
-fn replan_for_other_literals() {
-    let settings = postgres::literal_settings();
-    if LITERAL_SETTINGS.swap(settings, Relaxed) != settings {
-        postgres::discard_plans();
-    }
 }

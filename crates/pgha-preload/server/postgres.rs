@@ -90,8 +90,55 @@ impl<'a> Statement<'a> {
 }
 
 fn sql(text: &[u8]) -> Sql<'_> {
-    Sql { text, has_escapes: has_setting(c"standard_conforming_strings", b"off") }
+    Sql { text, has_escapes: has_escapes() }
 }
+
+/// Whether a backslash is an escape in an ordinary string.
+pub(crate) fn has_escapes() -> bool {
+    has_setting(c"standard_conforming_strings", b"off")
+}
+
+/// The text of a statement, at an address that a prepared statement keeps.
+#[derive(Clone, Copy)]
+pub(crate) struct Source<'a>(&'a CStr);
+
+impl<'a> Source<'a> {
+    pub(crate) fn text(self) -> &'a [u8] {
+        self.0.to_bytes()
+    }
+
+    pub(crate) fn address(self) -> usize {
+        self.0.as_ptr().addr()
+    }
+
+    /// Whether it is that of the client's current message, and not of a function.
+    pub(crate) fn is_current(self) -> bool {
+        self.address() == debug_query_string.load(Relaxed).addr()
+    }
+}
+
+/// An analyzed statement, during the hook that it is passed to.
+#[derive(Clone, Copy)]
+#[repr(transparent)]
+pub(crate) struct Query(*const [c_int; 2]);
+
+impl Query {
+    pub(crate) fn is_utility(self) -> bool {
+        const UTILITY: c_int = 6;
+        // SAFETY: it begins with its node tag and its command type.
+        unsafe { (*self.0)[1] >= UTILITY }
+    }
+
+    /// Reads it in the format of `pg_node_tree`, whose field names are the same in all versions, unlike the structures.
+    pub(crate) fn with_tree<T>(self, read: impl FnOnce(&[u8]) -> T) -> T {
+        // SAFETY: it is a node, and the string lasts as long as it does.
+        read(unsafe { CStr::from_ptr(nodeToString(self)) }.to_bytes())
+    }
+}
+
+/// `pg_enc`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Encoding(c_int);
 
 /// `XLogRecPtr`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -114,6 +161,7 @@ type Startup = extern "C" fn();
 type Authentication = extern "C" fn(Opaque, c_int);
 type Utility = extern "C" fn(Opaque, Opaque, bool, c_int, Opaque, Opaque, Opaque, Opaque);
 type ObjectAccess = extern "C" fn(c_int, u32, u32, c_int, Opaque);
+type Analysis = extern "C" fn(&[*const c_char; 2], Query, Opaque);
 type EmitLog = extern "C" fn(*mut Report);
 type SendFeedback = extern "C" fn(Opaque, *const u8, c_int);
 
@@ -292,6 +340,7 @@ unsafe extern "C" {
     static mut ClientAuthentication_hook: Option<Authentication>;
     static mut ProcessUtility_hook: Option<Utility>;
     static mut object_access_hook: Option<ObjectAccess>;
+    static mut post_parse_analyze_hook: Option<Analysis>;
     static mut emit_log_hook: Option<EmitLog>;
     static mut PqCommMethods: *const Output;
 
@@ -307,9 +356,6 @@ unsafe extern "C" {
     safe static my_wait_event_info: AtomicPtr<u32>;
     safe static CurrentMemoryContext: AtomicPtr<Memory>;
     safe static CacheMemoryContext: AtomicPtr<Memory>;
-    safe static session_timezone: AtomicU64;
-    safe static DateOrder: AtomicU32;
-    safe static IntervalStyle: AtomicU32;
     safe static synchronous_commit: AtomicI32;
     safe static log_min_error_statement: AtomicI32;
     safe static MyBackendType: AtomicI32;
@@ -343,6 +389,7 @@ unsafe extern "C" {
     safe fn CacheRegisterSyscacheCallback(cache: c_int, callback: extern "C" fn(usize, c_int, u32), argument: usize);
     safe fn GetUserIdAndSecContext(user: &mut u32, context: &mut c_int);
     safe fn SetUserIdAndSecContext(user: u32, context: c_int);
+    safe fn pg_get_client_encoding() -> c_int;
     safe fn GetSessionUserId() -> u32;
     safe fn GetCurrentRoleId() -> u32;
     safe fn GetTempNamespaceState(schema: &mut u32, toast_schema: &mut u32);
@@ -376,6 +423,7 @@ unsafe extern "C" {
     fn DropPreparedStatement(name: *const c_char, must_exist: bool);
     fn FetchPreparedStatement(name: *const u8, must_exist: bool) -> Option<&'static Prepared>;
     fn pg_client_to_server(text: *const c_char, length: c_int) -> *const c_char;
+    fn nodeToString(node: Query) -> *const c_char;
     fn copyObjectImpl(node: Opaque) -> Opaque;
     fn parse_analyze_varparams(_: Opaque, _: *const c_char, _: &mut *mut u32, _: &mut c_int, _: Opaque) -> Opaque;
     fn setup_parse_fixed_parameters(parser: Opaque, types: *const u32, count: c_int);
@@ -483,6 +531,7 @@ static IS_EXITING: AtomicBool = AtomicBool::new(false);
 /// The parameter `pgha.log_ddl`.
 static LOGS_DDL: AtomicBool = AtomicBool::new(true);
 
+pub(crate) const OTHER_PARAMETER_TYPE: &CStr = c"cached plan must not change parameter type";
 const EOF: c_int = -1;
 /// A parameter with this flag can only be shown by name.
 const NO_SHOW_ALL: c_int = 0x4;
@@ -989,15 +1038,6 @@ pub(crate) fn report_settings() {
     ReportChangedGUCOptions();
 }
 
-/// Differs if the literals of dates, times or intervals are read differently. A time zone's address is its identity.
-pub(crate) fn literal_settings() -> u64 {
-    session_timezone.load(Relaxed) << 8 | u64::from(DateOrder.load(Relaxed) << 4 | IntervalStyle.load(Relaxed))
-}
-
-pub(crate) fn discard_plans() {
-    ResetPlanCache();
-}
-
 /// The part of `DISCARD ALL` that needs no transaction, as PostgreSQL shows when it closes a portal or reloads its configuration.
 pub(crate) fn discard_in_memory(with_statements: bool) {
     const ADVISORY_LOCKS: u16 = 2;
@@ -1014,6 +1054,8 @@ pub(crate) fn discard_in_memory(with_statements: bool) {
         DropAllPreparedStatements();
     }
     LockReleaseAll(ADVISORY_LOCKS, true);
+    // A plan has the values of literals and of `IMMUTABLE` functions, which can depend on who made it, and when.
+    ResetPlanCache();
     ResetSequenceCaches();
 }
 
@@ -1062,6 +1104,59 @@ pub(crate) fn with_query<T>(read: impl FnOnce(&str) -> Option<T>) -> Option<T> {
     if query.is_null() { None } else { read(unsafe { CStr::from_ptr(query) }.to_str().ok()?) }
 }
 
+/// The memory context of the statement that was prepared last. Its identifier is the statement's text.
+fn newest_statement<'a>() -> Option<&'a Memory> {
+    // SAFETY: the links are null or lead to contexts, whose names are constant strings.
+    unsafe {
+        let newest = (*CacheMemoryContext.load(Relaxed)).newest_child.as_ref();
+        std::iter::successors(newest, |it| it.older.as_ref()).find(|it| CStr::from_ptr(it.name) == c"CachedPlanSource")
+    }
+}
+
+fn with_source(text: *const c_char, read: impl FnOnce(Source<'_>)) {
+    if !text.is_null() {
+        // SAFETY: the callers pass the text of a statement that outlives this call.
+        read(Source(unsafe { CStr::from_ptr(text) }));
+    }
+}
+
+/// After a `Parse` message: reads the statement's own copy of its text.
+pub(crate) fn with_newest_statement(read: impl FnOnce(Source<'_>)) {
+    with_source(newest_statement().map_or(null(), |it| it.identifier.cast_const()), read);
+}
+
+/// During a `Bind` message: reads the statement's own copy of its text.
+pub(crate) fn with_current_statement(read: impl FnOnce(Source<'_>)) {
+    with_source(debug_query_string.load(Relaxed), read);
+}
+
+/// Has this process call `analyzed` after each parse analysis.
+pub(crate) fn intercept_analysis(analyzed: fn(Source<'_>, Query)) {
+    type Chain = (Option<Analysis>, fn(Source<'_>, Query));
+    static CHAIN: OnceLock<Chain> = OnceLock::new();
+    /// The second word of `ParseState` is the text.
+    extern "C" fn on_analysis(parser: &[*const c_char; 2], query: Query, jumble: Opaque) {
+        let Some((previous, analyzed)) = CHAIN.get() else { return };
+        if let Some(previous) = previous {
+            previous(parser, query, jumble);
+        }
+        with_source(parser[1], |source| analyzed(source, query));
+    }
+    // SAFETY: the previous hook is saved, once.
+    CHAIN.get_or_init(|| unsafe { ((&raw mut post_parse_analyze_hook).replace(Some(on_analysis)), analyzed) });
+}
+
+pub(crate) fn client_encoding() -> Encoding {
+    Encoding(pg_get_client_encoding())
+}
+
+/// Whether PostgreSQL converts the client's texts to another encoding.
+pub(crate) fn converts_text() -> bool {
+    let probe = c"a".as_ptr();
+    // SAFETY: the string has that length.
+    unsafe { pg_client_to_server(probe, 1) != probe }
+}
+
 /// After a `Parse` message: whether it was of the unnamed statement. PostgreSQL shows that only in the names of its memory contexts.
 pub(crate) fn follow_unnamed_statement() -> bool {
     extern "C" fn forget(_: Opaque) {
@@ -1072,12 +1167,9 @@ pub(crate) fn follow_unnamed_statement() -> bool {
     // SAFETY: the links are null or lead to contexts, whose names are constant strings. No other context has the callback while
     // `UNNAMED` is null.
     unsafe {
-        let is = |memory: &Memory, name: &CStr| CStr::from_ptr(memory.name) == name;
-        let newest = (*CacheMemoryContext.load(Relaxed)).newest_child.as_ref();
-        let statement = std::iter::successors(newest, |it| it.older.as_ref()).find(|it| is(it, c"CachedPlanSource"));
-        let is_unnamed =
-            |it: &&Memory| it.newest_child.as_ref().is_some_and(|it| is(it, c"unnamed prepared statement"));
-        let Some(statement) = statement.filter(is_unnamed) else { return false };
+        let is_named = |it: &Memory| CStr::from_ptr(it.name) == c"unnamed prepared statement";
+        let is_unnamed = |it: &&Memory| it.newest_child.as_ref().is_some_and(is_named);
+        let Some(statement) = newest_statement().filter(is_unnamed) else { return false };
         if UNNAMED.swap(statement.identifier, Relaxed).is_null() {
             MemoryContextRegisterResetCallback(statement, &ON_DROP);
         }
@@ -1089,13 +1181,13 @@ pub(crate) fn follow_unnamed_statement() -> bool {
 ///
 /// Only the message has the name and the declared types. It is out of reach if PostgreSQL has converted the text's encoding.
 pub(crate) fn guard_parameter_types(prefix: &[u8]) {
-    let (text, probe) = (debug_query_string.load(Relaxed).cast_const(), c"a".as_ptr());
+    if converts_text() {
+        return;
+    }
+    let text = debug_query_string.load(Relaxed).cast_const();
     // SAFETY: an unconverted text is in the message, after the name and before the declared types, of which the statement has at
     // least as many. The search for the name ends in the header of that allocation at the latest.
     unsafe {
-        if pg_client_to_server(probe, 1) != probe {
-            return;
-        }
         let before = |distance: usize| text.cast::<u8>().sub(distance);
         let digits = (2..22).take_while(|at| (*before(*at)).is_ascii_digit()).count();
         if !prefix.iter().rev().zip(digits + 2..).all(|(byte, at)| *before(at) == *byte) {
@@ -1118,9 +1210,6 @@ pub(crate) fn guard_parameter_types(prefix: &[u8]) {
 
 /// PostgreSQL analyzes a guarded statement again. It would keep `real` for a column that is now `double precision`, and lose digits.
 extern "C" fn on_reanalysis(parser: Opaque, source: *mut Opaque) {
-    const ERROR: c_int = 21;
-    /// `MAKE_SQLSTATE` of 0A000.
-    const NOT_SUPPORTED: c_int = 17 << 6;
     // SAFETY: `guard_parameter_types` has set up the source. The analysis changes only the copies, and needs no further parameter.
     unsafe {
         let parameters = &*source.add(server().layout.parameters).cast::<Parameters>();
@@ -1129,11 +1218,7 @@ extern "C" fn on_reanalysis(parser: Opaque, source: *mut Opaque) {
         types.copy_from(parameters.types.add(length), length);
         parse_analyze_varparams(copyObjectImpl(*source.add(1)), parameters.text, &mut types, &mut count, null_mut());
         if (0..length).any(|index| *types.add(index) != *parameters.types.add(index)) {
-            // Like PostgreSQL's error for a result type, which drivers recognize by its state and its function.
-            errstart(ERROR, null());
-            errcode(NOT_SUPPORTED);
-            errmsg_internal(c"cached plan must not change parameter type".as_ptr());
-            errfinish(c"pgha".as_ptr(), 0, c"RevalidateCachedQuery".as_ptr());
+            fail_statement(OTHER_PARAMETER_TYPE);
         }
         setup_parse_fixed_parameters(parser, parameters.types, parameters.count);
     }
@@ -1146,15 +1231,26 @@ pub(crate) fn binds_unnamed_statement() -> bool {
 
 /// Aborts the transaction with PostgreSQL's own error.
 pub(crate) fn fail_without_unnamed_statement() {
-    const ERROR: c_int = 21;
     /// `MAKE_SQLSTATE` of 26000.
     const UNDEFINED_STATEMENT: c_int = 2 | 6 << 6;
-    // SAFETY: this is `ereport`, with a format that takes nothing.
+    fail(UNDEFINED_STATEMENT, c"unnamed prepared statement does not exist", c"pgha");
+}
+
+/// Like PostgreSQL's error for a changed result type, which drivers recognize by its state and its function.
+pub(crate) fn fail_statement(message: &'static CStr) {
+    /// `MAKE_SQLSTATE` of 0A000.
+    const NOT_SUPPORTED: c_int = 17 << 6;
+    fail(NOT_SUPPORTED, message, c"RevalidateCachedQuery");
+}
+
+fn fail(state: c_int, message: &CStr, function: &'static CStr) {
+    const ERROR: c_int = 21;
+    // SAFETY: this is `ereport`, with a format that takes a string.
     unsafe {
         errstart(ERROR, null());
-        errcode(UNDEFINED_STATEMENT);
-        errmsg_internal(c"unnamed prepared statement does not exist".as_ptr());
-        errfinish(c"pgha".as_ptr(), 0, c"pgha".as_ptr());
+        errcode(state);
+        errmsg_internal(c"%s".as_ptr(), message.as_ptr());
+        errfinish(c"pgha".as_ptr(), 0, function.as_ptr());
     }
 }
 

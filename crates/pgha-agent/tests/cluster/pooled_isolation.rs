@@ -205,3 +205,74 @@ async fn prepared_statements_stay_and_give_each_client_its_own_result() {
     second.execute(insert, &[&0.1_f32]).await.unwrap_err();
     application(balancer.write_port).await.execute(insert, &[&0.1_f64]).await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_plan_carries_a_value_to_another_client() {
+    const TENANT: &str = "CREATE FUNCTION tenant() RETURNS text IMMUTABLE LANGUAGE plpgsql AS \
+          'BEGIN RETURN current_setting(''shop.tenant''); END'; \
+        CREATE FUNCTION lookup() RETURNS text LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT tenant()); END'";
+    if !balancer::is_possible() {
+        return;
+    }
+    let (mut world, balancer, primary) = prepared_cluster().await;
+    world.member(&primary).connect().await.unwrap().batch_execute(TENANT).await.unwrap();
+    let mut backends = Vec::new();
+    while backends.windows(2).all(|pair: &[String]| pair[0] != pair[1]) {
+        let (client, tenant) = (application(balancer.write_port).await, backends.len().to_string());
+        client.batch_execute(&format!("BEGIN; SET LOCAL shop.tenant = '{tenant}'")).await.unwrap();
+        assert_eq!(value(&client, "SELECT lookup()").await, tenant);
+        assert_eq!(client.query_one("SELECT tenant()", &[]).await.unwrap().get::<_, String>(0), tenant);
+        backends.push(backend(&client).await);
+        client.batch_execute("COMMIT").await.unwrap();
+        assert!(backends.len() < 20, "the clients share no connection");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PgBouncer 1.21: cargo xtask test --long versions"]
+async fn a_shared_statement_fails_if_its_text_or_types_would_be_read_differently() {
+    if !balancer::is_possible() {
+        return;
+    }
+    let (mut world, balancer, primary) = prepared_cluster().await;
+    let client = async |setting: &str| {
+        let client = application(balancer.write_port).await;
+        client.batch_execute(&format!("SET {setting}")).await.unwrap();
+        client
+    };
+    for (setting, query, other, usual) in [
+        ("standard_conforming_strings = off", r"SELECT length('a\n')", 2, 3),
+        ("client_encoding = LATIN1", "SELECT length('é')", 2, 1),
+    ] {
+        let length = async |client: &Client| client.query_one(query, &[]).await.map(|row| row.get::<_, i32>(0));
+        let first = client(setting).await;
+        for _ in 0..2 {
+            assert_eq!(length(&first).await.unwrap(), other);
+        }
+        let error = length(&application(balancer.write_port).await).await.unwrap_err();
+        assert_eq!(error.code(), Some(&SqlState::FEATURE_NOT_SUPPORTED), "{setting}: {error:?}");
+        assert_eq!(length(&application(balancer.write_port).await).await.unwrap(), usual);
+    }
+
+    // PostgreSQL converts these texts, which hides the declared types.
+    let owner = world.member(&primary).connect().await.unwrap();
+    owner.batch_execute("CREATE TABLE sizes (size real, name varchar(9)); GRANT ALL ON sizes TO app").await.unwrap();
+    for statement in [
+        "INSERT INTO sizes VALUES ($1, $2)",
+        "INSERT INTO sizes SELECT $1, $2",
+        "UPDATE sizes SET name = coalesce(name, $2) WHERE size = $1",
+    ] {
+        owner.batch_execute("ALTER TABLE sizes ALTER size TYPE real").await.unwrap();
+        let first = client("client_encoding = LATIN1").await;
+        for _ in 0..2 {
+            first.execute(statement, &[&0.1_f32, &"a"]).await.unwrap();
+        }
+        owner.batch_execute("ALTER TABLE sizes ALTER size TYPE double precision").await.unwrap();
+        let error = first.execute(statement, &[&0.1_f32, &"a"]).await.unwrap_err();
+        assert_eq!(error.code(), Some(&SqlState::FEATURE_NOT_SUPPORTED), "{statement}: {error:?}");
+        let last = client("client_encoding = LATIN1").await;
+        last.execute(statement, &[&0.1_f64, &"a"]).await.unwrap();
+        // The next round needs a session without this statement.
+        last.batch_execute("SELECT pg_terminate_backend(pg_backend_pid())").await.unwrap_err();
+    }
+}

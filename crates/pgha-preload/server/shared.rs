@@ -1,0 +1,123 @@
+//! The prepared statements that a pooler shares between its clients.
+//!
+//! A client that prepares the same bytes later gets the existing statement. A reset discards its plan, but not its raw parse tree
+//! and parameter types. So it must fail if a new `Parse` would give others. The pooler would never prepare it again, so that also
+//! ends the session.
+
+use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher as _};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Mutex, PoisonError};
+
+use crate::postgres::{self, Query, Source};
+
+/// PgBouncer names a shared statement with this and a number.
+const PREFIX: &[u8] = b"PGBOUNCER_";
+
+/// What a `Parse` has fixed.
+#[derive(Clone, Copy)]
+struct Parsed {
+    /// PostgreSQL reuses the address of a closed statement.
+    text: Digest,
+    syntax: Syntax,
+    /// Only where [`postgres::guard_parameter_types`] cannot see the declared types.
+    casts: Option<Digest>,
+}
+
+/// The settings that decide what a text means, as far as they affect it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Syntax {
+    has_escapes: bool,
+    encoding: Option<postgres::Encoding>,
+}
+
+impl Syntax {
+    fn of(text: &[u8]) -> Self {
+        Self {
+            has_escapes: text.contains(&b'\\') && postgres::has_escapes(),
+            encoding: (!text.is_ascii()).then(postgres::client_encoding),
+        }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Digest(u64);
+
+impl Digest {
+    fn of(parts: impl IntoIterator<Item: Hash>) -> Self {
+        let mut hasher = DefaultHasher::new();
+        parts.into_iter().for_each(|part| part.hash(&mut hasher));
+        Self(hasher.finish())
+    }
+}
+
+/// By the address of the text. Most statements need no entry.
+static STATEMENTS: Mutex<BTreeMap<usize, Parsed>> = Mutex::new(BTreeMap::new());
+/// The casts in the client's current message, or 0.
+static CASTS: AtomicU64 = AtomicU64::new(0);
+static IS_BROKEN: AtomicBool = AtomicBool::new(false);
+
+fn with_statements<T>(work: impl FnOnce(&mut BTreeMap<usize, Parsed>) -> T) -> T {
+    work(&mut STATEMENTS.lock().unwrap_or_else(PoisonError::into_inner))
+}
+
+fn find(source: Source<'_>) -> Option<Parsed> {
+    with_statements(|all| all.get(&source.address()).copied()).filter(|it| it.text == Digest::of([source.text()]))
+}
+
+/// A parameter whose type no longer fits gets a cast, or another operator.
+fn casts(query: Query) -> Digest {
+    query.with_tree(|tree| {
+        let words = || tree.split(|byte| *byte == b' ');
+        let is_wanted = |field: &[u8]| matches!(field, b":opno" | b":funcresulttype" | b":coerceformat");
+        Digest::of(words().zip(words().skip(1)).filter(|(field, _)| is_wanted(field)))
+    })
+}
+
+/// PostgreSQL has analyzed a statement, for the first time or again.
+pub(crate) fn analyzed(source: Source<'_>, query: Query) {
+    if let Some(before) = find(source).and_then(|parsed| parsed.casts) {
+        if casts(query) != before {
+            postgres::fail_statement(postgres::OTHER_PARAMETER_TYPE);
+        }
+    } else if source.is_current() {
+        let is_unguarded = postgres::converts_text() && source.text().contains(&b'$') && !query.is_utility();
+        CASTS.store(if is_unguarded { casts(query).0 } else { 0 }, Relaxed);
+    }
+}
+
+/// After the `Parse` of a named statement.
+pub(crate) fn parsed() {
+    postgres::guard_parameter_types(PREFIX);
+    let casts = Some(Digest(CASTS.swap(0, Relaxed))).filter(|casts| casts.0 != 0);
+    postgres::with_newest_statement(|source| {
+        let text = source.text();
+        if casts.is_some() || text.contains(&b'\\') || !text.is_ascii() {
+            let parsed = Parsed { text: Digest::of([text]), syntax: Syntax::of(text), casts };
+            with_statements(|all| all.insert(source.address(), parsed));
+        } else {
+            with_statements(|all| all.remove(&source.address()));
+        }
+    });
+}
+
+/// After the `Bind` of a named statement.
+pub(crate) fn bound() {
+    postgres::with_current_statement(|source| {
+        if find(source).is_some_and(|parsed| parsed.syntax != Syntax::of(source.text())) {
+            postgres::fail_statement(c"cached plan must not change client_encoding or standard_conforming_strings");
+        }
+    });
+}
+
+/// Notes an error that says that a statement no longer fits, or that it was deallocated without the pooler's knowledge.
+pub(crate) fn failed(error: &[u8]) {
+    let has = |field: &[u8]| error.split(|byte| *byte == 0).any(|it| it == field);
+    let is_shared = || error.windows(PREFIX.len()).any(|it| it == PREFIX);
+    IS_BROKEN.fetch_or(has(b"RRevalidateCachedQuery") || has(b"RFetchPreparedStatement") && is_shared(), Relaxed);
+}
+
+pub(crate) fn is_broken() -> bool {
+    IS_BROKEN.load(Relaxed)
+}
