@@ -9,9 +9,8 @@ use anyhow::{Context as _, Result, ensure};
 use pgha_lab::{Host, cluster::DATABASES, quickstart::VIRTUAL_IP, quote, release, wait::until};
 
 use crate::applications::guide::blocks;
-use crate::sections::{Group, Section};
+use crate::sections::{Group, Section, print};
 use crate::site::Site;
-use crate::steps::record;
 
 const QUICKSTART: &str = include_str!("../../../../docs/quickstart.md");
 const PITR: &str = include_str!("../../../../docs/guides/pitr.md");
@@ -73,7 +72,8 @@ fn follow(site: &Site<'_>, page: &'static str) -> Result<String> {
         } else {
             on_host(&site.lab.host(host)?, line)?
         };
-        record(site, line, &printed)?;
+        // The pages are updated from this.
+        print(&format!("{host}$ {line}\n{printed}"));
         let missing = missing(shown, &printed);
         ensure!(missing.is_empty(), "`{line}` does not print {missing:#?}, but:\n{printed}");
     }
