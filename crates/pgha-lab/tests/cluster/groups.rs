@@ -198,6 +198,7 @@ pub(crate) fn recovery() -> Group {
         Section::new("zookeeper-data-loss", recovery::zookeeper_data_loss),
         Section::new("side-copy", restore::side_copy::dropped_table).undone_by(restore::side_copy::remove),
         Section::new("single-table", restore::tables::damaged_table).undone_by(restore::side_copy::remove),
+        Section::new("repository-clone", restore::standby::clone_from_repository),
         Section::new("restore-bad-requests", restore::bad_requests::change_nothing)
             .undone_by(restore::side_copy::remove),
         Section::new("restore-test", restore::restore_test::passes_and_fails).undone_by(restore::side_copy::remove),
@@ -289,6 +290,7 @@ pub(crate) fn pooler() -> Group {
         Section::new("pooled-postmaster-killed", pooler::failover::postmaster_killed),
         Section::new("pooled-restore", restore::pooled::idle_clients),
         Section::new("many-clients", pooler::capacity::many_clients),
+        Section::new("pooled-processes", pooler::processes::two_and_back).reverting(),
         Section::new("pooled-client-rules", pooler::access::client_rules).reverting(),
         Section::new("add-balancer", pooler::setup::add_balancer),
         Section::new("add-virtual-ip", pooler::setup::add_virtual_ip).after("add-balancer"),

@@ -114,16 +114,18 @@ fn install(site: &Site<'_>) -> Result<String> {
     Ok(format!("{} is primary", primary.name()))
 }
 
-/// Only the host whose parameter changes is restarted.
+/// Only the host whose parameter needs it is restarted. The other change is a reload, also for the agent.
 fn parameters(site: &Site<'_>) -> Result<String> {
     let started = || -> Result<Vec<String>> {
         DATABASES.iter().map(|name| sql(&site.lab.host(name)?, "SELECT pg_postmaster_start_time()")).collect()
     };
-    let before = started()?;
+    let agent = || site.lab.host("db2")?.run("systemctl show --property=InvocationID pgha-agent pgha-guard");
+    let (before, agent_before) = (started()?, agent()?);
     write_inventory(site, "work_mem = \"13MB\"", &format!("{DELAY}\nparameters = {{ shared_buffers = \"72MB\" }}"))?;
     let run = site.converge()?.text;
     let restarted: Vec<bool> = before.iter().zip(started()?).map(|(before, now)| *before != now).collect();
     ensure!(restarted == [false, false, true], "restarted: {restarted:?}\n{run}");
+    ensure!(agent()? == agent_before, "the agent or the guard of db2 was restarted:\n{run}");
     await_answer(&site.lab.host("db2")?, "SHOW work_mem", "13MB")?;
     await_answer(&site.lab.host(DELAYED)?, "SHOW shared_buffers", "72MB")?;
     Ok("db2 reloaded, db3 restarted".to_owned())

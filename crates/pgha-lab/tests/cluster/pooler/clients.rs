@@ -194,10 +194,15 @@ impl Process {
         Ok(stdout)
     }
 
+    pub(super) fn signal(&self, name: &str) -> Result<()> {
+        let pid = self.child.as_ref().context("it has already exited")?.id();
+        Command::new("sh").args(["-c", &format!("kill -{name} {pid}")]).status()?;
+        Ok(())
+    }
+
     /// SIGALRM ends a timed run early, after the current transactions. Returns their number.
     pub(crate) fn stop_pgbench(&mut self) -> Result<usize> {
-        let pid = self.child.as_ref().context("it has already exited")?.id();
-        Command::new("sh").args(["-c", &format!("kill -ALRM {pid}")]).status()?;
+        self.signal("ALRM")?;
         let output = self.finish()?;
         ensure!(output.contains("number of failed transactions: 0 "), "{}:\n{output}", self.name);
         Ok(usize::try_from(load::transactions(&output))?)

@@ -5,6 +5,7 @@ pub(crate) mod capacity;
 pub(crate) mod clients;
 pub(crate) mod failover;
 pub(crate) mod maintenance;
+pub(crate) mod processes;
 pub(crate) mod setup;
 pub(crate) mod sharing;
 pub(crate) mod switchover;

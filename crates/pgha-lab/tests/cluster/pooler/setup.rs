@@ -116,7 +116,7 @@ pub(super) fn converge(site: &Site<'_>) -> Result<()> {
 }
 
 /// The hosts match the inventory.
-fn unchanged(site: &Site<'_>) -> Result<()> {
+pub(super) fn unchanged(site: &Site<'_>) -> Result<()> {
     let said = site.install(&site.inventory(), &["--plan", "--check"])?;
     ensure!(said.code == Some(0), "the plan is not empty:\n{}", said.text);
     Ok(())

@@ -134,7 +134,7 @@ fn run_pgbench(site: &Site<'_>, server: &Server, script: &str, options: &[&str])
     process.finish().map(drop)
 }
 
-fn await_backends(site: &Site<'_>, condition: &str, expected: usize) -> Result<()> {
+pub(super) fn await_backends(site: &Site<'_>, condition: &str, expected: usize) -> Result<()> {
     let cluster = site.cluster()?;
     Ok(until(&format!("{expected} backends with {condition}"), STATEMENT, || {
         let count = cluster.write(&format!("SELECT FROM pg_stat_activity WHERE {condition}"))?.len();

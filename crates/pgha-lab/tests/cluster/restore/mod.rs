@@ -10,6 +10,7 @@ pub(crate) mod pooled;
 pub(crate) mod repository;
 pub(crate) mod restore_test;
 pub(crate) mod side_copy;
+pub(crate) mod standby;
 pub(crate) mod tables;
 pub(crate) mod unarchived;
 pub(crate) mod unfinished;
