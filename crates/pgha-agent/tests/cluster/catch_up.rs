@@ -115,13 +115,11 @@ async fn what_was_nearly_due_is_done_after_a_switchover_and_a_failover() {
     assert_eq!(shop(&mut world, "one").await.query_one(bounds, &[]).await.unwrap().get::<_, i32>(0), 501);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_work_after_a_crash_gives_way_and_is_resumed() {
-    const WORKING: &str = "SELECT count(*)::text FROM pg_stat_progress_analyze JOIN pg_stat_activity USING (pid)
-        WHERE application_name = 'pgha maintenance' AND sample_blks_total > 400";
-    if !world::is_possible() {
-        return;
-    }
+const WORKING: &str = "SELECT count(*)::text FROM pg_stat_progress_analyze JOIN pg_stat_activity USING (pid)
+    WHERE application_name = 'pgha maintenance' AND sample_blks_total > 400";
+
+/// A member that has crashed, and is slowly analyzing a table.
+async fn catching_up() -> World {
     let mut world = World::new();
     add(&mut world, "one", "1s");
     let changes = "ALTER TABLE slow SET (autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1);
@@ -131,8 +129,30 @@ async fn the_work_after_a_crash_gives_way_and_is_resumed() {
     world.member("one").power_off();
     world.member("one").start();
     await_stored(&mut world, "one", &["0 0 800 true"]).await;
-
     await_answer(&mut world, "one", WORKING, "1").await;
+    world
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_owner_drops_a_database_with_force_during_the_work() {
+    if !world::is_possible() {
+        return;
+    }
+    let mut world = catching_up().await;
+    let client = world.member("one").connect().await.unwrap();
+    // Without this role, an autovacuum worker would make the command fail.
+    client.batch_execute("GRANT pg_signal_backend TO owner").await.unwrap();
+    client.batch_execute(&format!("ALTER DATABASE \"{DATABASE}\" OWNER TO owner; SET ROLE owner")).await.unwrap();
+    client.batch_execute(&format!("DROP DATABASE \"{DATABASE}\" WITH (FORCE)")).await.unwrap();
+    await_stored(&mut world, "one", &[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_work_after_a_crash_gives_way_and_is_resumed() {
+    if !world::is_possible() {
+        return;
+    }
+    let mut world = catching_up().await;
     shop(&mut world, "one").await.batch_execute("SET lock_timeout = '20s'; CREATE INDEX ON slow (id)").await.unwrap();
     await_answer(&mut world, "one", WORKING, "1").await;
     let admin = world.member("one").connect().await.unwrap();

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use pgha_postgres::client::connection::Connection;
 use pgha_postgres::client::error::QueryError;
+use postgres_protocol::escape::escape_literal;
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_postgres::error::SqlState;
@@ -35,6 +36,16 @@ WITH locks AS MATERIALIZED (
         OR (classid = 'pg_database'::regclass AND objid = $2 AND mode IN ('ShareLock', 'AccessExclusiveLock')))
 SELECT pg_cancel_backend($1) WHERE EXISTS (
     SELECT FROM locks WHERE classid IS NOT NULL OR (NOT granted AND pid <> $1 AND object IN (SELECT object FROM locks WHERE pid = $1)))";
+
+/// Locks the database `$1`. For a user who may not terminate a superuser's session, `DROP DATABASE ... WITH (FORCE)` fails at once
+/// if it finds one, but it first waits for this lock.
+const HOLD: &str = "BEGIN; SET LOCAL lock_timeout = '100ms'; SELECT pg_get_object_address('database', ARRAY[$1], '{}')";
+
+/// Releases that lock. If a session waits for database `$2`, process `$1` exits first.
+const RELEASE: &str = "
+SELECT pg_terminate_backend($1, 1000) WHERE EXISTS (
+    SELECT FROM pg_lock_status() WHERE classid = 'pg_database'::regclass AND objid = $2 AND NOT granted);
+ROLLBACK";
 
 /// Runs until the loop has ended.
 pub(super) async fn run(context: &Context, may_work: &watch::Receiver<bool>) {
@@ -108,15 +119,25 @@ async fn maintain(context: &Context, watcher: &mut Connection, table: Table) -> 
         (false, false) => return Ok(0),
     };
     let command = format!("{command} {}", row.try_get::<_, &str>("name")?);
-    let give_way = GIVE_WAY.replace("$1", &row.try_get::<_, i32>("pid")?.to_string()).replace("$2", &database);
+    let pid = row.try_get::<_, i32>("pid")?.to_string();
+    let [give_way, release] = [GIVE_WAY, RELEASE].map(|sql| sql.replace("$1", &pid).replace("$2", &database));
+    // Not before the worker's login, which would queue behind a session that waits for this lock.
+    in_transaction(watcher, &HOLD.replace("$1", &escape_literal(&name))).await?;
     tracing::info!(database = name, command, "catching up on maintenance that was due before a promotion or crash");
     let mut work = Box::pin(worker.execute(&command, UNLIMITED));
     loop {
         if let Ok(done) = tokio::time::timeout(LOCK_CHECK, &mut work).await {
+            // After a failure the lock is gone, too.
+            let _ = in_transaction(watcher, &release).await;
             return done.map(|()| if vacuums { 0 } else { table.dead });
         }
-        if let Err(error) = watcher.text(&give_way).await {
+        if let Err(error) = in_transaction(watcher, &give_way).await {
             tracing::debug!(%error, "cannot check for sessions that wait for the maintenance of a table");
         }
     }
+}
+
+/// Ends the session after an error, because its aborted transaction would reject all further statements.
+async fn in_transaction(watcher: &mut Connection, sql: &str) -> Result<(), QueryError> {
+    watcher.execute(sql, PATIENCE).await.inspect_err(|_| watcher.close())
 }
