@@ -50,7 +50,8 @@ impl Secrets {
         tentative.keys().retain(|key| !keys.contains(key));
         values.extend(keys.into_iter().map(|key| (key, generate())));
         values.insert(GENERATION.to_owned(), self.generation().saturating_add(1).to_string());
-        Self { values, tentative, unsaved: true, replaces: true, ..self.clone() }
+        let placeholders = missing.into_iter().collect();
+        Self { values, tentative, placeholders, unsaved: true, replaces: true, ..self.clone() }
     }
 
     /// The number of renewals so far.

@@ -26,6 +26,8 @@ pub struct Secrets {
     pub(super) path: PathBuf,
     pub(super) values: BTreeMap<String, String>,
     pub(super) tentative: Tentative,
+    /// The keys whose values are placeholders. `values` lists them, too, but as one text.
+    pub(super) placeholders: BTreeSet<String>,
     pub(super) unsaved: bool,
     /// Whether the file has previous passwords, which stay in use until the hosts have these.
     pub(super) replaces: bool,
@@ -61,7 +63,7 @@ impl Secrets {
         missing.retain(|key| !values.contains_key(key));
         unknown::set(&mut values, &missing);
         // Random placeholders, so that a role that has to be created never gets an empty password.
-        values.extend(missing.into_iter().map(|key| (key, generate())));
+        values.extend(missing.iter().map(|key| (key.clone(), generate())));
         let before = values.len();
         let is_new = stored.is_empty();
         for key in keys(cluster) {
@@ -73,6 +75,7 @@ impl Secrets {
         Ok(Self {
             unsaved: has_imported || values.len() != before,
             tentative: Tentative::new(tentative),
+            placeholders: missing.into_iter().collect(),
             replaces: false,
             is_new,
             path,
@@ -115,7 +118,7 @@ impl Secrets {
     pub(crate) fn knows_password(&self, role: &str) -> bool {
         let key = role_key(role);
         self.values.contains_key(&key)
-            && !unknown::listed(&self.values).contains(&key)
+            && !self.placeholders.contains(&key)
             && !self.tentative.keys().contains(&key)
     }
 

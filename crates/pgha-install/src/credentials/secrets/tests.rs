@@ -90,3 +90,15 @@ fn a_secret_is_not_confirmed_until_it_is_in_the_file() {
     secrets.confirm_passwords(&["api"]).unwrap();
     assert!(std::fs::read_to_string(secrets.path()).unwrap().contains(secrets.role_password("api")));
 }
+
+#[test]
+fn a_placeholder_is_no_known_password_until_it_is_renewed() {
+    let directory = tempfile::tempdir().unwrap();
+    let inventory = directory.path().join("lab.toml");
+    let text = b"unknown = \"api_password web_password\"\njob_password = \"hunter2\"\n";
+    atomic_file::private(&inventory.with_extension("secrets.toml"), text).unwrap();
+    let secrets = Secrets::load(&inventory, &cluster()).unwrap();
+    let known = |secrets: &Secrets| ["api", "web", "job"].map(|role| secrets.knows_password(role));
+    assert_eq!(known(&secrets), [false, false, true]);
+    assert_eq!(known(&secrets.renewed(&Renewal::Owners(vec!["web".to_owned()]))), [false, true, true]);
+}
