@@ -1,6 +1,8 @@
 //! Loads pgha's own binaries, which the installer copies to the hosts.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 use std::{fmt, io};
 
 use elf::ElfBytes;
@@ -80,6 +82,18 @@ impl Programs {
         Ok(Self { agent, guard, pghactl, machine, archive_agent })
     }
 
+    /// [`Self::load`], but only once in a process: a command can have many blueprints, and typed requests need the agent, too.
+    pub(crate) fn shared(directory: Option<&Path>) -> Result<Self, ProgramError> {
+        static LOADED: Mutex<BTreeMap<Option<PathBuf>, Programs>> = Mutex::new(BTreeMap::new());
+        let (mut loaded, key) = (LOADED.lock().unwrap_or_else(PoisonError::into_inner), directory.map(Path::to_owned));
+        if let Some(programs) = loaded.get(&key) {
+            return Ok(programs.clone());
+        }
+        let programs = Self::load(directory)?;
+        loaded.insert(key, programs.clone());
+        Ok(programs)
+    }
+
     /// For a blueprint that is never applied.
     pub(crate) fn empty() -> Self {
         let none = Content::new(Vec::new());
@@ -130,5 +144,21 @@ fn read(path: &Path) -> Result<(Content, Option<&'static str>), ProgramError> {
     }
     // e_machine of the ELF header: two bytes at offset 18, in the byte order of the file (both are little-endian here).
     let machine = MACHINES.into_iter().find(|(code, _)| bytes.get(18..20) == Some(&[*code, 0][..]));
-    Ok((Content::new(bytes), machine.map(|(_, name)| name)))
+    Ok((Content::hashed_in_background(bytes), machine.map(|(_, name)| name)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_binary_is_read_and_hashed_once() {
+        let directory = tempfile::tempdir().unwrap();
+        for name in ["pgha-agent", "pgha-guard", "pghactl"] {
+            std::fs::write(directory.path().join(name), b"\x7fELF").unwrap();
+        }
+        let [first, second] = [(); 2].map(|()| Programs::shared(Some(directory.path())).unwrap().agent);
+        assert_eq!(first.sum(), "3bdbb4fe8397cd2b842430b39ccff01a8663c751945ef5e9a09e267fb8b1d359");
+        assert!(std::ptr::eq(first.sum(), second.sum()));
+    }
 }

@@ -1,28 +1,32 @@
 //! The content of a file to upload, with its checksum.
 
-use std::fmt::Write as _;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+use std::thread;
 
 use aws_lc_rs::digest::{SHA256, digest};
 use serde::{Serialize, Serializer};
 
-/// Bytes and their checksum.
+/// Bytes and their checksum, which is computed once for all clones.
 #[derive(Debug, Clone, schemars::JsonSchema)]
 #[schemars(with = "String")]
 pub struct Content {
     bytes: Arc<[u8]>,
-    sum: String,
+    sum: Arc<OnceLock<String>>,
 }
 
 impl Content {
-    /// Computes the checksum of `bytes`.
+    /// The checksum is computed when it is first needed.
     pub fn new(bytes: impl Into<Arc<[u8]>>) -> Self {
-        let bytes = bytes.into();
-        let mut sum = String::with_capacity(64);
-        for byte in digest(&SHA256, &bytes).as_ref() {
-            let _infallible = write!(sum, "{byte:02x}");
-        }
-        Self { bytes, sum }
+        Self { bytes: bytes.into(), sum: Arc::default() }
+    }
+
+    /// Starts on the checksum of a large file, while the caller connects to the hosts.
+    pub(super) fn hashed_in_background(bytes: Vec<u8>) -> Self {
+        let content = Self::new(bytes);
+        let clone = content.clone();
+        // Without a thread, the first user computes it.
+        let _detached = thread::Builder::new().spawn(move || clone.sum().len());
+        content
     }
 
     /// The bytes.
@@ -32,13 +36,13 @@ impl Content {
 
     /// SHA-256, in hexadecimal digits.
     pub fn sum(&self) -> &str {
-        &self.sum
+        self.sum.get_or_init(|| digest(&SHA256, &self.bytes).as_ref().iter().map(|byte| format!("{byte:02x}")).collect())
     }
 }
 
 /// Serializes only the checksum, because the content may be secret.
 impl Serialize for Content {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&self.sum)
+        serializer.serialize_str(self.sum())
     }
 }

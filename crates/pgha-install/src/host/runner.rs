@@ -26,7 +26,6 @@ const IDENTITY: &str = "stat -L -c %i.%Y.%s";
 /// These outlive a session, because one run connects several times.
 static RUNNERS: Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<Option<Runner>>>>> = Mutex::new(BTreeMap::new());
 static DIRECTORY: OnceLock<PathBuf> = OnceLock::new();
-static PROGRAMS: OnceLock<Result<Programs, String>> = OnceLock::new();
 
 /// Sets the directory of `--programs`.
 pub(crate) fn use_programs(directory: &Path) {
@@ -65,10 +64,11 @@ pub(super) async fn command(
 }
 
 async fn provide(remote: &Remote<'_>, step: &str, within: Duration) -> Result<Runner, Failure> {
-    let programs =
-        PROGRAMS.get_or_init(|| Programs::load(DIRECTORY.get().map(PathBuf::as_path)).map_err(|it| it.to_string()));
-    let programs = programs.as_ref().map_err(|cause| Failure { hint: None, ..remote.failure(STEP, cause.as_str()) })?;
-    let script = format!("uname -m; {IDENTITY} {INSTALLED} && sha256sum <{INSTALLED}");
+    let programs = Programs::shared(DIRECTORY.get().map(PathBuf::as_path))
+        .map_err(|cause| Failure { hint: None, ..remote.failure(STEP, cause.to_string()) })?;
+    // openssl uses the CPU's SHA instructions.
+    let sum = format!("openssl dgst -sha256 -r {INSTALLED} 2>/dev/null || sha256sum {INSTALLED}");
+    let script = format!("uname -m; {IDENTITY} {INSTALLED} && {{ {sum}; }}");
     let found = remote.run(step, &script, &[], within).await?.stdout;
     let mut words = found.split_whitespace();
     let machine = words.next().unwrap_or_default();

@@ -45,7 +45,7 @@ impl Context {
     pub(crate) fn blueprint_of(&self, mut cluster: Cluster, leaving: Leaving) -> Result<Blueprint, CommandError> {
         source_ca::attach(self, &mut cluster)?;
         Ok(Blueprint {
-            programs: Programs::load(self.options.programs.as_deref()).map_err(CommandError::usage)?,
+            programs: Programs::shared(self.options.programs.as_deref()).map_err(CommandError::usage)?,
             secrets: self.secrets(&cluster)?,
             pki: self.pki(&cluster)?,
             cluster,
