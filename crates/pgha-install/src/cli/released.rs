@@ -1,6 +1,7 @@
 //! Checks the command line, exit codes, events, ports, inventory and secrets file against the released interface.
 
 use clap::{CommandFactory as _, Parser as _};
+use pgha_core::config::EXPORTER_PORT;
 use pgha_interface::{check, check_page, command_help, command_line, input_keys, key_tables, output_keys};
 use pgha_inventory::Inventory;
 use pgha_inventory::model::{self, Cluster};
@@ -77,8 +78,11 @@ fn released_ports() {
         ("haproxy read-only", defaults.haproxy.read_port),
         ("haproxy statistics", defaults.haproxy.stats_port),
         ("haproxy drain", pooler.drain_port),
+        ("haproxy relay read-write", model::POOLER_RELAY_PORTS.0),
+        ("haproxy relay read-only", model::POOLER_RELAY_PORTS.1),
         ("pgbouncer read-write", pooler.port),
         ("pgbouncer read-only", pooler.read_port),
+        ("exporter", EXPORTER_PORT),
         ("rest", model::REST_PORT),
         ("pgbackrest", model::PGBACKREST_PORT),
         ("zookeeper client", model::ZOOKEEPER_PORT),
@@ -86,6 +90,9 @@ fn released_ports() {
         ("zookeeper quorum", model::ZOOKEEPER_PEER_PORTS.0),
         ("zookeeper election", model::ZOOKEEPER_PEER_PORTS.1),
     ];
+    for port in defaults.hosts.iter().flat_map(|host| registry::ports(&defaults, host)) {
+        assert!(ports.iter().any(|(_, number)| *number == port.number), "name port {} of {} above", port.number, port.unit);
+    }
     check("ports", ports.map(|(service, port)| format!("{service} {port}")));
 }
 
