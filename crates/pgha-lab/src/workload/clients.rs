@@ -20,7 +20,7 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    /// Begins `work`, which ends soon after it is [told to](told_to_stop).
+    /// Starts `work`, which ends soon after [`should_stop`] returns true.
     pub(super) fn start(
         name: &str,
         work: impl FnOnce(watch::Receiver<bool>) -> Result<()> + Send + 'static,
@@ -62,6 +62,6 @@ impl Clients {
 }
 
 /// Whether somebody has said to stop, or nobody is left who could.
-pub(super) fn told_to_stop(stop: &mut watch::Receiver<bool>) -> bool {
+pub(super) fn should_stop(stop: &mut watch::Receiver<bool>) -> bool {
     stop.has_changed().is_err() || *stop.borrow_and_update()
 }

@@ -9,7 +9,7 @@ use tokio::{
     time::sleep,
 };
 
-use super::{clients::told_to_stop, ledger::Ledger};
+use super::{clients::should_stop, ledger::Ledger};
 use crate::{Error, Host, Result};
 
 const PSQL: &str = "/usr/lib/postgresql/15/bin/psql";
@@ -80,7 +80,7 @@ impl Driver {
     /// Runs statements until told to stop; every attempt ends in the ledger.
     pub(super) async fn run(self, password: String, run: String, ledger: Arc<Ledger>, mut stop: watch::Receiver<bool>) {
         let (mut process, mut seq) = (None, 0);
-        while !told_to_stop(&mut stop) {
+        while !should_stop(&mut stop) {
             seq += 1;
             let insert = format!("insert into pgha_workload values ('{run}', 0, {seq});\n");
             let statement = if self.writes { &insert } else { "select 1;\n" };

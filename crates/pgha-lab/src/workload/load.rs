@@ -10,7 +10,7 @@ use std::{
 
 use tokio::sync::watch;
 
-use super::clients::{Clients, told_to_stop};
+use super::clients::{Clients, should_stop};
 use crate::{Error, Result, command, netns, sql::Server};
 
 /// The Debian package that this machine must have.
@@ -87,14 +87,14 @@ fn work(server: &Server, clients: usize, report: &Mutex<Report>, mut stop: watch
         "--builtin=tpcb-like".to_owned(),
     ];
     let arguments = arguments.each_ref().map(String::as_str);
-    while !told_to_stop(&mut stop) {
+    while !should_stop(&mut stop) {
         let mut run = pgbench(server, &arguments);
-        // Every client that is lost would be told of on standard error.
+        // Every client that is lost would be reported on standard error.
         let run = run.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().map_err(failed)?;
         let output = await_end(run, &mut stop).map_err(failed)?;
         let mut report = lock(report);
         report.runs += 1;
-        report.broken += u64::from(!output.status.success() && !told_to_stop(&mut stop));
+        report.broken += u64::from(!output.status.success() && !should_stop(&mut stop));
         report.transactions += transactions(&String::from_utf8_lossy(&output.stdout));
         drop(report);
         thread::sleep(PAUSE);
@@ -106,7 +106,7 @@ fn work(server: &Server, clients: usize, report: &Mutex<Report>, mut stop: watch
 fn await_end(mut run: Child, stop: &mut watch::Receiver<bool>) -> std::io::Result<std::process::Output> {
     let started = Instant::now();
     while run.try_wait()?.is_none() {
-        if started.elapsed() > RUN + GRACE || told_to_stop(stop) {
+        if started.elapsed() > RUN + GRACE || should_stop(stop) {
             run.kill()?;
             break;
         }
@@ -135,22 +135,22 @@ pub(crate) fn run(server: &Server, arguments: &[&str]) -> Result<String> {
 
 /// Runs pgbench, and returns its transactions per second.
 pub(crate) fn measure(server: &Server, arguments: &[&str]) -> Result<f64> {
-    let told = run(server, arguments)?;
-    rate(&told).ok_or_else(|| Error::State(format!("pgbench reported no rate:\n{told}")))
+    let output = run(server, arguments)?;
+    rate(&output).ok_or_else(|| Error::State(format!("pgbench reported no rate:\n{output}")))
 }
 
 /// The transactions per second in pgbench's report.
-pub(crate) fn rate(told: &str) -> Option<f64> {
-    told.lines().find_map(|line| line.strip_prefix("tps = ")?.split(' ').next()?.parse().ok())
+pub(crate) fn rate(output: &str) -> Option<f64> {
+    output.lines().find_map(|line| line.strip_prefix("tps = ")?.split(' ').next()?.parse().ok())
 }
 
 /// The number of transactions in pgbench's report.
-pub fn transactions(told: &str) -> u64 {
+pub fn transactions(output: &str) -> u64 {
     let count = |line: &str| {
         // With `--transactions`, a slash and the planned number follow.
         line.strip_prefix("number of transactions actually processed: ")?.split('/').next()?.trim().parse().ok()
     };
-    told.lines().find_map(count).unwrap_or(0)
+    output.lines().find_map(count).unwrap_or(0)
 }
 
 /// No holder of the lock can leave the report half written.
@@ -163,11 +163,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn transactions_are_read_from_what_pgbench_says() {
-        let told = "pgbench (15.5)\ntransaction type: multiple scripts\n\
+    fn transactions_are_read_from_the_output_of_pgbench() {
+        let output = "pgbench (15.5)\ntransaction type: multiple scripts\n\
                     number of transactions actually processed: 1234\nlatency average = 1 ms\n\
                     SQL script 1: <builtin: TPC-B (sort of)>\n";
-        assert_eq!((transactions(told), transactions("pgbench: error\n")), (1234, 0));
+        assert_eq!((transactions(output), transactions("pgbench: error\n")), (1234, 0));
         assert_eq!(transactions("number of transactions actually processed: 9/10"), 9);
     }
 }

@@ -14,7 +14,7 @@ use std::{
 
 use tokio::{sync::watch, time::timeout};
 
-use super::clients::{Clients, told_to_stop};
+use super::clients::{Clients, should_stop};
 use crate::{
     Host, Kind, Result,
     sql::{Connected, Server, rows, runtime},
@@ -153,7 +153,7 @@ impl Probe {
 async fn look(host: &Host, server: &Server, kind: Act, seen: &Mutex<Vec<Sighting>>, mut stop: watch::Receiver<bool>) {
     let slowness = if host.kind() == Kind::Machine { EMULATION_FACTOR } else { 1 };
     let mut connected: Option<Connected> = None;
-    while !told_to_stop(&mut stop) {
+    while !should_stop(&mut stop) {
         if connected.is_none() {
             // Its network is another one after each power cut. A host that is off has none: nothing to see.
             let inside = host.enter();

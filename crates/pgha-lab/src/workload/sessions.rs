@@ -8,7 +8,7 @@ use std::{
 use tokio::{sync::watch, task::JoinSet, time::sleep};
 
 use super::{
-    clients::{Clients, told_to_stop},
+    clients::{Clients, should_stop},
     ledger::Ledger,
     table,
 };
@@ -167,7 +167,7 @@ impl Session {
 
     async fn work(&self, run: &str, ledger: &Ledger, mut stop: watch::Receiver<bool>) -> Result<()> {
         let (writer, mut seq) = (i32::from(self.server.address.port()), 0);
-        while !told_to_stop(&mut stop) && !self.connected.client.is_closed() {
+        while !should_stop(&mut stop) && !self.connected.client.is_closed() {
             match self.activity {
                 Activity::Idle | Activity::InTransaction => {}
                 Activity::Reading => self.execute("select").await?,

@@ -8,7 +8,7 @@ use tokio::{
 };
 use tokio_postgres::{Statement, error::SqlState, types::Type};
 
-use super::{clients::told_to_stop, ledger::Ledger, settings::Settings};
+use super::{clients::should_stop, ledger::Ledger, settings::Settings};
 use crate::{Result, sql::Connected};
 
 const INSERT: &str = "insert into pgha_workload (run, writer, seq) values ($1, $2, $3)";
@@ -23,7 +23,7 @@ pub(super) async fn write(
 ) {
     let mut session: Option<(Connected, Option<Statement>)> = None;
     let mut seq: i64 = 0;
-    while !told_to_stop(&mut stop) {
+    while !should_stop(&mut stop) {
         let Some((connected, insert)) = &session else {
             let attempt = settings.server.deadline(settings.connect_timeout, connect(&settings)).await;
             match attempt {
