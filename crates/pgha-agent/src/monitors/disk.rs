@@ -9,10 +9,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use nix::sys::statvfs::statvfs;
+use pgha_core::config::{Archive, Config};
 use pgha_core::observation::Disk;
 use pgha_core::types::time::{Instant, Millis};
 use pgha_host::clock;
 use pgha_host::threads;
+use pgha_postgres::archive::backup_lock;
 
 use crate::state::disk_trend::Space;
 use crate::state::measurements::Measurements;
@@ -39,11 +41,15 @@ struct State {
 }
 
 impl DiskProbe {
-    /// Starts the probe. A write that takes longer than `timeout` means that the disk is hung.
-    pub(crate) fn begin(data_dir: &Path, timeout: Millis, measurements: Arc<Measurements>) -> io::Result<Self> {
+    /// Starts the probe. A write that takes longer than `ttl` means that the disk is hung.
+    pub(crate) fn begin(config: &Config, measurements: Arc<Measurements>) -> io::Result<Self> {
         let state = Arc::new(Mutex::new(State::default()));
-        let probe = Self { state: state.clone(), timeout };
-        let data_dir = data_dir.to_path_buf();
+        let probe = Self { state: state.clone(), timeout: config.timing().ttl };
+        let data_dir = config.postgres.data_dir.clone();
+        let lock = match &config.archive {
+            Some(Archive::Pgbackrest { config, .. }) => backup_lock::path(config),
+            Some(Archive::Directory { .. }) | None => None,
+        };
         threads::spawn("disk", move || {
             let set = |pending, found: Option<Disk>| {
                 let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
@@ -55,8 +61,10 @@ impl DiskProbe {
                 set(Some(clock::now()), None);
                 let found = look(&data_dir);
                 let watched: Vec<PathBuf> = places(&data_dir).collect();
+                // A repository on this host may share the file system.
+                let is_backing_up = lock.as_deref().is_some_and(backup_lock::is_held);
                 for (volume, space) in disk_space(&data_dir) {
-                    measurements.record_space(volume, space);
+                    measurements.record_space(volume, space, is_backing_up);
                 }
                 // One failure is none: a query that fills the disk with temporary files fails, and they are gone.
                 set(None, Some(if found == last { found } else { Disk::Sound }));

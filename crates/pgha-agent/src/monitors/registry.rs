@@ -73,11 +73,7 @@ impl Monitors {
         Ok(Self {
             archive_backlog: None,
             archive_wait: ArchiveWait::new(),
-            disk: DiskProbe::begin(
-                &context.config.postgres.data_dir,
-                context.config.timing().ttl,
-                context.measurements.clone(),
-            )?,
+            disk: DiskProbe::begin(&context.config, context.measurements.clone())?,
             disturbances: DisturbanceWatch::start(context)?,
             logins: Logins::default(),
             ports: PortWatch::default(),

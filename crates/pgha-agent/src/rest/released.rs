@@ -36,7 +36,7 @@ pub(super) fn standby(dir: &Path) -> Api {
     let context = Context::for_test(dir, "db1");
     let test = r#"{"member":"db1","started":"2027-01-31T12:00:00Z","duration_seconds":1,"repository":1}"#;
     context.restore_test.learn([serde_json::from_str(test).unwrap()]);
-    context.measurements.record_space("data", Space { size: 2, available: 1 });
+    context.measurements.record_space("data", Space { size: 2, available: 1 }, false);
     let finding = Finding::LogicalSlotsUndeclared { slots: "app".to_owned() };
     let site = r#"{"mode":"standby","generation":1,"other_mode":"primary","lag_bytes":0,"lag_ms":0}"#;
     let mut published = StatusSnapshot {

@@ -28,7 +28,10 @@ pub(crate) struct DiskTrend(Vec<Sample>);
 
 impl DiskTrend {
     /// Returns the soonest forecast that can be trusted, or else that of the whole history.
-    pub(crate) fn record(&mut self, now: Instant, space: Space) -> Option<Forecast> {
+    ///
+    /// The rate of a backup does not last, so its growth enters the history as one step at its end.
+    pub(crate) fn record(&mut self, now: Instant, space: Space, is_backing_up: bool) -> Option<Forecast> {
+        let before_backup = self.0.last().filter(|_| is_backing_up).map(|(_, used)| *used);
         let mut kept = None;
         self.0.retain(|(at, _)| {
             let age = now.since(*at);
@@ -36,7 +39,7 @@ impl DiskTrend {
             kept = if keeps { Some(*at) } else { kept };
             keeps
         });
-        self.0.push((now, space.size.saturating_sub(space.available)));
+        self.0.push((now, before_backup.unwrap_or(space.size.saturating_sub(space.available))));
         let windows = (0..self.0.len()).filter_map(|first| forecast(&self.0[first..], space.available));
         windows.filter(is_trusted).min().or_else(|| forecast(&self.0, space.available))
     }
@@ -67,6 +70,8 @@ pub(crate) fn is_filling(disk: &DiskView) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::ops::Range;
+
     use super::*;
 
     const GB: u64 = 1 << 30;
@@ -74,10 +79,15 @@ mod tests {
 
     /// The state of a disk of 1,000 GB every `step` seconds, given its use at each time.
     fn watch(seconds: u64, step: u64, used: impl Fn(u64) -> u64) -> Vec<DiskView> {
+        watch_backup(seconds, step, &(0..0), used)
+    }
+
+    /// The same with a backup during these seconds.
+    fn watch_backup(seconds: u64, step: u64, backup: &Range<u64>, used: impl Fn(u64) -> u64) -> Vec<DiskView> {
         let mut trend = DiskTrend::default();
         let view = |second| {
             let space = Space { size: 1000 * GB, available: 1000 * GB - used(second) };
-            let forecast = trend.record(Instant(second * 1000), space);
+            let forecast = trend.record(Instant(second * 1000), space, backup.contains(&second));
             assert!(trend.0.len() < 100);
             DiskView { volume: String::new(), size_bytes: space.size, available_bytes: space.available, forecast }
         };
@@ -100,6 +110,13 @@ mod tests {
         let used = |second: u64| if second < HOUR { 990 * GB } else { 700 * GB + GB * second.saturating_sub(DAY) / 10 };
         let last = watch(DAY + 600, 5, used).pop().unwrap();
         assert!(is_filling(&last) && last.forecast.unwrap().full_in_seconds.abs_diff(2400) < 5, "{last:?}");
+    }
+
+    #[test]
+    fn a_backup_to_the_same_disk_is_not_reported() {
+        let used = |second: u64| 600 * GB + GB * second / DAY + 200 * GB * (second.clamp(HOUR, 2 * HOUR) - HOUR) / HOUR;
+        assert!(watch(3 * HOUR, 5, used).iter().any(is_filling));
+        assert_eq!(watch_backup(3 * HOUR, 5, &(HOUR..2 * HOUR), used).into_iter().find(is_filling), None);
     }
 
     #[test]

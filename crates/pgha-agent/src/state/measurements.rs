@@ -41,10 +41,10 @@ impl Measurements {
         disks.values().filter(|(_, at, _)| now.since(*at) < OUTDATED).map(|(_, _, view)| view.clone()).collect()
     }
 
-    pub(crate) fn record_space(&self, volume: &str, space: Space) {
+    pub(crate) fn record_space(&self, volume: &str, space: Space, is_backing_up: bool) {
         let (mut disks, now) = (self.disks.lock().unwrap_or_else(PoisonError::into_inner), clock::now());
         let mut trend = disks.remove(volume).map(|(trend, ..)| trend).unwrap_or_default();
-        let forecast = trend.record(now, space);
+        let forecast = trend.record(now, space, is_backing_up);
         let view =
             DiskView { volume: volume.to_owned(), size_bytes: space.size, available_bytes: space.available, forecast };
         disks.insert(volume.to_owned(), (trend, now, view));

@@ -2,6 +2,7 @@
 
 pub mod after_promotion;
 pub mod backfill;
+pub mod backup_lock;
 pub mod directory;
 pub mod fence;
 pub mod fetch;

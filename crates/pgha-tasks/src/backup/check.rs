@@ -13,6 +13,7 @@ use pgha_core::pgbackrest::{Entry, Stanza};
 use pgha_core::restore::BackupKind;
 use pgha_core::types::lsn::Timeline;
 use pgha_host::files;
+use pgha_postgres::archive::backup_lock::BACKUP_LOCK;
 use pgha_postgres::archive::info::Pgbackrest;
 use pgha_postgres::archive::listing;
 use pgha_postgres::archive::marker::Marker;
@@ -86,7 +87,7 @@ async fn check(settings: &Settings, repository: &Repository, state_dir: &Path) -
 
 /// From pgBackRest 2.53 on, its own lock shows no backup into another repository, which this one's may follow.
 fn is_running(settings: &Settings, stanza: &Stanza) -> anyhow::Result<bool> {
-    Ok(stanza.is_backing_up() || state::try_lock(&settings.run_dir.join(state::BACKUP_LOCK))?.is_none())
+    Ok(stanza.is_backing_up() || state::try_lock(&settings.run_dir.join(BACKUP_LOCK))?.is_none())
 }
 
 /// The gap from the time in which the site followed is expected, so it gets no marker.
@@ -169,7 +170,6 @@ async fn missing_files(
     Ok(None)
 }
 
-/// Makes `wanted` the only marker of an unrestorable backup.
 /// Not during a backup, whose rate would not last.
 async fn mark_space(settings: &Settings, repository: &Repository, stanza: &Stanza) -> anyhow::Result<()> {
     let Some(directory) = repository.directory.as_deref().filter(|_| !stanza.is_backing_up()) else { return Ok(()) };
@@ -184,6 +184,7 @@ async fn mark_space(settings: &Settings, repository: &Repository, stanza: &Stanz
     Ok(())
 }
 
+/// Makes `wanted` the only marker of an unrestorable backup.
 async fn mark(pgbackrest: Pgbackrest<'_>, number: u32, wanted: Option<&Marker>) -> anyhow::Result<()> {
     let existing = Marker::list(pgbackrest, number).await?;
     for marker in wanted.into_iter().chain(&existing).filter(|marker| matches!(marker, Marker::Unrestorable { .. })) {

@@ -7,6 +7,7 @@ use anyhow::{Context as _, bail, ensure};
 use jiff::civil::Weekday;
 use pgha_core::pgbackrest::Stanza;
 use pgha_core::restore::BackupKind;
+use pgha_postgres::archive::backup_lock;
 use pgha_postgres::archive::info::Pgbackrest;
 
 #[derive(Debug)]
@@ -48,7 +49,7 @@ impl Settings {
     fn read() -> anyhow::Result<Self> {
         let config = PathBuf::from(env::var("CONFIG").context("CONFIG")?);
         let text = fs::read_to_string(&config).with_context(|| format!("cannot read {}", config.display()))?;
-        let run_dir = text.lines().find_map(|line| line.strip_prefix("lock-path="));
+        let run_dir = backup_lock::directory(&text);
         let repositories = list("REPOSITORIES", |word| {
             let (number, place) = word.split_once('=')?;
             Some(Repository { number: number.parse().ok()?, directory: (place != "s3").then(|| place.into()) })

@@ -6,9 +6,6 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::Context as _;
 
-/// Held during a backup. pgBackRest would fail instead of waiting for another one.
-pub(super) const BACKUP_LOCK: &str = "pgha-backup.lock";
-
 /// Opens a file for appending, and creates it if necessary.
 pub(super) fn open(path: &Path) -> anyhow::Result<File> {
     File::options().create(true).append(true).open(path).with_context(|| format!("cannot open {}", path.display()))

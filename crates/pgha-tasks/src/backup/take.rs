@@ -5,6 +5,7 @@ use std::fs;
 use anyhow::Context as _;
 use pgha_core::restore::BackupKind;
 use pgha_host::files;
+use pgha_postgres::archive::backup_lock::BACKUP_LOCK;
 use pgha_postgres::archive::info::Pgbackrest;
 use pgha_postgres::archive::marker::Marker;
 use pgha_postgres::archive::s3::owner;
@@ -21,7 +22,7 @@ pub(super) async fn take(
     kind: BackupKind,
     progress: &Progress,
 ) -> anyhow::Result<()> {
-    let lock = state::open(&settings.run_dir.join(state::BACKUP_LOCK))?;
+    let lock = state::open(&settings.run_dir.join(BACKUP_LOCK))?;
     lock.lock().context("cannot wait for the running backup")?;
     let primary = Box::pin(source::primary(settings)).await;
     let kind = Box::pin(site::awaits_full_backup(settings, repository.number)).await.map_or(kind, |_| BackupKind::Full);

@@ -150,7 +150,7 @@ async fn check_repositories(context: &Context, stanza: &str, config: &Path, is_p
                 }
                 let markers = Marker::list(Pgbackrest { stanza, config }, number).await.unwrap_or_default();
                 if let Some(&Marker::Space { size, available }) = markers.iter().find(|it| it.is_space()) {
-                    context.measurements.record_space(&format!("repo{number}"), Space { size, available });
+                    context.measurements.record_space(&format!("repo{number}"), Space { size, available }, false);
                 }
                 if markers.contains(&Marker::Unexpired) {
                     unexpired = Some((Finding::ExpireFailed { repository: number }, Duration::ZERO));
