@@ -91,7 +91,12 @@ fn released_ports() {
         ("zookeeper election", model::ZOOKEEPER_PEER_PORTS.1),
     ];
     for port in defaults.hosts.iter().flat_map(|host| registry::ports(&defaults, host)) {
-        assert!(ports.iter().any(|(_, number)| *number == port.number), "name port {} of {} above", port.number, port.unit);
+        assert!(
+            ports.iter().any(|(_, number)| *number == port.number),
+            "name port {} of {} above",
+            port.number,
+            port.unit
+        );
     }
     check("ports", ports.map(|(service, port)| format!("{service} {port}")));
 }

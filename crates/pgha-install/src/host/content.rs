@@ -36,7 +36,8 @@ impl Content {
 
     /// SHA-256, in hexadecimal digits.
     pub fn sum(&self) -> &str {
-        self.sum.get_or_init(|| digest(&SHA256, &self.bytes).as_ref().iter().map(|byte| format!("{byte:02x}")).collect())
+        self.sum
+            .get_or_init(|| digest(&SHA256, &self.bytes).as_ref().iter().map(|byte| format!("{byte:02x}")).collect())
     }
 }
 

@@ -61,7 +61,7 @@ impl Clients {
     }
 }
 
-/// Whether somebody has said to stop, or nobody is left who could.
+/// Whether a stop was requested, or the sender is gone.
 pub(super) fn should_stop(stop: &mut watch::Receiver<bool>) -> bool {
     stop.has_changed().is_err() || *stop.borrow_and_update()
 }

@@ -117,9 +117,7 @@ impl Secrets {
     /// Whether the file has the password of a role. Hosts have only the verifier of an application's.
     pub(crate) fn knows_password(&self, role: &str) -> bool {
         let key = role_key(role);
-        self.values.contains_key(&key)
-            && !self.placeholders.contains(&key)
-            && !self.tentative.keys().contains(&key)
+        self.values.contains_key(&key) && !self.placeholders.contains(&key) && !self.tentative.keys().contains(&key)
     }
 
     /// Stores the passwords that were generated for entries of `[[roles]]`, because the roles are about to get them.
