@@ -296,7 +296,8 @@ fn power_on(trial: &Trial<'_>) -> Result<Option<f64>> {
     // It waits in the server, because a login for each check would take CPU time from the rejoin. A base backup streams, too.
     let streams = format!(
         "do $$ begin while not exists (select from pg_stat_replication where client_addr = '{}' and state = 'streaming' and \
-         application_name <> 'pg_basebackup') loop perform pg_sleep(0.02), pg_stat_clear_snapshot(); end loop; end $$",
+         application_name not in ('pg_basebackup', '_pgha_copy_')) \
+         loop perform pg_sleep(0.02), pg_stat_clear_snapshot(); end loop; end $$",
         host.address()
     );
     let begun = Instant::now();

@@ -16,7 +16,7 @@ const TEMPLATE: &str = include_str!("haproxy.cfg");
 /// Installs and starts them, with the check intervals of a profile.
 pub(super) fn install(cluster: &Cluster<'_>, host: &Host, profile: Profile) -> Result<()> {
     let members = DATABASES.iter().map(|name| cluster.host(name)).collect::<Result<Vec<_>>>()?;
-    let server = |it: &Host| format!("    server {} {}:5432 maxconn 100 check port 8008\n", it.name(), it.address());
+    let server = |it: &Host| format!("    server {} {}:5432 check port 8008\n", it.name(), it.address());
     let peers = members.iter().filter(|it| it.name() != host.name()).map(|it| format!("        {}\n", it.address()));
     let position = members.iter().take_while(|it| it.name() != host.name()).count();
     let vrrp = fill(
