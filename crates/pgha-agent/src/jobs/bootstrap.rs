@@ -45,9 +45,8 @@ pub(crate) async fn bootstrap(context: Arc<Context>) -> Result<(), JobError> {
         }
         None => initdb(&context, &new).await?,
     }
-    // Once more for its WAL, which may be on another disk.
-    let synced = step(|| disk.sync().and_then(|()| FileSystems::of(&new)?.sync())).await;
-    synced.map_err(JobError::file(&new))?;
+    // Its WAL may be on another disk.
+    step(|| disk.and(&new)?.sync()).await.map_err(JobError::file(&new))?;
     if data_dir.exists() {
         // Empty, or the decision would have been another.
         step(|| std::fs::remove_dir(data_dir)).await.map_err(JobError::file(data_dir))?;

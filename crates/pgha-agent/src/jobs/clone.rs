@@ -118,9 +118,8 @@ pub(crate) async fn clone(
     if let Some(settings) = &inherited {
         step(|| foreign_config::replace(&new, settings)).await.map_err(JobError::file(&new))?;
     }
-    // Once more for its parts on other disks, which are known only now.
-    let synced = step(|| disk.sync().and_then(|()| FileSystems::of(&new)?.sync())).await;
-    synced.map_err(JobError::file(&new))?;
+    // Its parts on other disks are known only now.
+    step(|| disk.and(&new)?.sync()).await.map_err(JobError::file(&new))?;
     let bytes = step(|| size(&new)).await;
     if data_dir.join("pg_wal").exists()
         && let Err(error) = save_wal(&context, data_dir, divergence.as_ref()).await

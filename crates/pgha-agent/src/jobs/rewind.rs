@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Instant;
 
 use pgha_client::Client;
 use pgha_core::diagnostics::failure::Class;
@@ -63,8 +64,7 @@ pub(crate) async fn rewind(
         let recorded = step(|| context.data_dir_history.record(|it| it.ends_before = Some(fork.at))).await;
         return recorded.map_err(JobError::failed("recording the end of the WAL"));
     }
-    source::await_connection(&context, &from).await?;
-    let wanted = source::tablespaces(&context, &from).await?;
+    let wanted = source::await_tablespaces(&context, &from).await?;
     let fit = step(|| tablespaces::check_new(&wanted, data_dir, context.config.postgres.version)).await;
     fit.map_err(|error| JobError::environment(error.to_string()))?;
     let parts = step(|| external::parts(data_dir)).await.map_err(JobError::file(data_dir))?;
@@ -113,11 +113,12 @@ pub(crate) async fn rewind(
     // The relay negotiates no other version.
     variables.push(("PGMAXPROTOCOLVERSION".to_owned(), "3.0".to_owned()));
     let program = context.program("pg_rewind");
-    let running = run_with(&program, &args, &variables);
+    let (launched, running) = (Instant::now(), run_with(&program, &args, &variables));
     let ran = match relay {
         Some(relay) => Box::pin(relay.serve(running)).await,
         None => running.await,
     };
+    let pg_rewind_took = launched.elapsed();
     if ran.is_ok() && all_aside {
         step(|| own_files::drop_sources(data_dir, data_dir)).await.map_err(JobError::file(data_dir))?;
     }
@@ -125,8 +126,7 @@ pub(crate) async fn rewind(
     // Also where it changed nothing: before it compares, it has an unclean data directory recovered by a PostgreSQL that
     // does not sync (`ensureCleanShutdown` in pg_rewind.c), and ends without a sync of its own where it fails.
     // The source may have had tablespaces that were not here before.
-    let synced = step(|| disks.sync().and_then(|()| FileSystems::of(data_dir)?.sync())).await;
-    synced.map_err(JobError::file(data_dir))?;
+    step(|| disks.and(data_dir)?.sync()).await.map_err(JobError::file(data_dir))?;
     let printed = match ran {
         Ok(printed) => printed,
         Err(error) => {
@@ -161,7 +161,7 @@ pub(crate) async fn rewind(
         .map_err(JobError::failed("recording the rewind"))?;
     source::write_wal(&context, &from).await;
     let moved = said.lines().find(|line| line.contains("need to copy") || line.contains("no rewind required"));
-    tracing::info!(source = %from.name, moved = moved.unwrap_or("nothing"), "rewound");
+    tracing::info!(source = %from.name, ?pg_rewind_took, moved = moved.unwrap_or("nothing"), "rewound");
     Ok(())
 }
 

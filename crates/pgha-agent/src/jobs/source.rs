@@ -132,11 +132,15 @@ fn values(message: &SimpleQueryMessage) -> Option<Vec<String>> {
     Some((0..row.len()).map(|column| row.try_get(column).ok().flatten().unwrap_or_default().to_owned()).collect())
 }
 
-/// Waits while the source has no free connection; its agent then opens the reserved ones to the rewind role. If none becomes free, a
-/// clone is needed, which uses WAL senders. Any other error is left to the next query.
-pub(super) async fn await_connection(context: &Context, source: &UpstreamServer) -> Result<(), JobError> {
+/// [`tablespaces`], but waits while the source has no free connection; its agent then opens the reserved ones to the rewind role. If
+/// none becomes free, a clone is needed, which uses WAL senders.
+pub(super) async fn await_tablespaces(context: &Context, source: &UpstreamServer) -> Result<Vec<PathBuf>, JobError> {
     let mut since = None;
-    while let Err(Failure { class: Class::Crowded, why }) = query(context, source, "SELECT").await {
+    loop {
+        let why = match tablespaces(context, source).await {
+            Err(JobError::Failed(Failure { class: Class::Crowded, why })) => why,
+            answer => return answer,
+        };
         let since = since.get_or_insert_with(|| {
             tracing::warn!(source = %source.name, why, "waiting for a connection for pg_rewind");
             Instant::now()
@@ -149,7 +153,6 @@ pub(super) async fn await_connection(context: &Context, source: &UpstreamServer)
         }
         tokio::time::sleep(CROWDED_PAUSE).await;
     }
-    Ok(())
 }
 
 /// The directories of its tablespaces. One within its data directory (`allow_in_place_tablespaces`) has none.

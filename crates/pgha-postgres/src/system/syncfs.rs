@@ -12,9 +12,9 @@ use nix::unistd::syncfs;
 
 use super::file::found;
 
-/// One open directory on each of them.
+/// The device number of each of them, and one open directory on it.
 #[derive(Debug)]
-pub struct FileSystems(Vec<File>);
+pub struct FileSystems(Vec<(u64, File)>);
 
 impl FileSystems {
     /// Those of a data directory, of its `pg_wal` and of its tablespaces. A part that is not there yet has none.
@@ -27,24 +27,23 @@ impl FileSystems {
 
     /// The same for several directories.
     pub fn of_all(data_dirs: &[&Path]) -> io::Result<Self> {
-        let mut places = Vec::new();
-        for data_dir in data_dirs {
-            places.extend([data_dir.to_path_buf(), data_dir.join("pg_wal")]);
-            places.extend(tablespaces(data_dir)?);
-        }
-        let mut found: Vec<(u64, File)> = Vec::new();
-        for place in places {
+        data_dirs.iter().try_fold(Self(Vec::new()), |all, data_dir| all.and(data_dir))
+    }
+
+    /// Adds those of a data directory that are missing, such as that of a tablespace which was created since.
+    pub fn and(mut self, data_dir: &Path) -> io::Result<Self> {
+        for place in [data_dir.to_path_buf(), data_dir.join("pg_wal")].into_iter().chain(tablespaces(data_dir)?) {
             let directory = match File::open(&place) {
                 Ok(directory) => directory,
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 Err(error) => return Err(error),
             };
             let device = directory.metadata()?.dev();
-            if found.iter().all(|(other, _)| *other != device) {
-                found.push((device, directory));
+            if self.0.iter().all(|(other, _)| *other != device) {
+                self.0.push((device, directory));
             }
         }
-        Ok(Self(found.into_iter().map(|(_, directory)| directory).collect()))
+        Ok(self)
     }
 
     /// The one on which a directory is going to be made.
@@ -54,7 +53,7 @@ impl FileSystems {
 
     /// Returns when everything that was written to them is on their disks.
     pub fn sync(&self) -> io::Result<()> {
-        self.0.iter().try_for_each(|directory| Ok(syncfs(directory)?))
+        self.0.iter().try_for_each(|(_, directory)| Ok(syncfs(directory)?))
     }
 }
 
@@ -82,5 +81,6 @@ mod tests {
         // Everybody has this one, and nobody has it for data.
         std::os::unix::fs::symlink("/proc", data.join("pg_tblspc/16386")).unwrap();
         assert_eq!(FileSystems::of(&data).unwrap().0.len(), 2);
+        assert_eq!(one.and(&data).unwrap().0.len(), 2, "only the new one is added");
     }
 }
