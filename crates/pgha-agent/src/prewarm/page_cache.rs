@@ -1,21 +1,20 @@
 //! Reads planned blocks into the page cache, at a pace that follows the disk's latency.
 //!
-//! `POSIX_FADV_WILLNEED` copies nothing, and does not mark pages as used. So the kernel prefers to keep what the standby's own
-//! readers use.
+//! `POSIX_FADV_WILLNEED` does not mark pages as used, so streamed WAL, a backup or the reclaim of idle memory would evict them first.
+//! Each pass therefore also sends them to `/dev/null`, which copies nothing. The second pass moves them to the kernel's active list.
 
 use std::fs::File;
 use std::io;
 use std::num::NonZeroU64;
 use std::ops::Range;
-use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use nix::sys::resource::{UsageWho, getrusage};
-use rustix::fs::{Advice, fadvise};
+use rustix::fs::{Advice, fadvise, sendfile};
 
 use super::plan::{BLOCK_BYTES, Segment};
-use super::state::{Duty, Prewarm, Warmth};
+use super::state::{Prewarm, Warmth};
 
 /// The requests in flight, in the background and in a hurry. A commit's `fsync` can queue behind them.
 const DEPTH: usize = 4;
@@ -30,7 +29,6 @@ const LEAST_WORK: Duration = Duration::from_millis(2);
 /// Reads all segments once. It blocks on the disk, so it needs a thread of its own.
 pub(crate) async fn load(data_dir: &Path, segments: &[Segment], prewarm: &Prewarm) -> Warmth {
     let (mut warmth, mut working_since) = (Warmth::default(), Instant::now());
-    let is_promoted = *prewarm.duty.borrow() == Duty::Primary;
     for segment in segments {
         // The relation may have been dropped, or not be replayed yet.
         let Ok(file) = File::open(data_dir.join(&segment.path)) else { continue };
@@ -42,9 +40,6 @@ pub(crate) async fn load(data_dir: &Path, segments: &[Segment], prewarm: &Prewar
             let bytes: u64 = batch.iter().map(length).sum();
             warmth.hot_bytes += bytes;
             warmth.cached_bytes += read(&file, batch).map_or(0, |missing| bytes.saturating_sub(missing));
-            if is_promoted {
-                activate(&file, batch);
-            }
             let worked = working_since.elapsed();
             if worked >= LEAST_WORK {
                 prewarm.pause(worked * PAUSE_FACTOR).await;
@@ -55,30 +50,17 @@ pub(crate) async fn load(data_dir: &Path, segments: &[Segment], prewarm: &Prewar
     warmth
 }
 
-/// Waits until the blocks are cached, and returns how many bytes came from the disk.
+/// Waits until the blocks are cached, marks them as used, and returns how many bytes came from the disk.
 fn read(file: &File, requests: &[Range<u32>]) -> io::Result<u64> {
-    let before = bytes_from_disk()?;
+    let (sink, before) = (File::options().write(true).open("/dev/null")?, bytes_from_disk()?);
     for request in requests {
         fadvise(file, u64::from(request.start) * BLOCK_BYTES, NonZeroU64::new(length(request)), Advice::WillNeed)?;
     }
-    let missing = bytes_from_disk()? - before;
-    if missing > 0 {
-        for request in requests {
-            file.read_at(&mut [0], u64::from(request.end) * BLOCK_BYTES - 1)?;
-        }
-    }
-    Ok(missing)
-}
-
-/// A second read moves a page to the kernel's active list. Otherwise the WAL that a new primary archives again would displace it.
-fn activate(file: &File, requests: &[Range<u32>]) {
-    let mut buffer = Vec::new();
     for request in requests {
-        buffer.resize(usize::try_from(length(request)).unwrap_or_default(), 0_u8);
-        for _ in 0..2 {
-            let _ = file.read_at(&mut buffer, u64::from(request.start) * BLOCK_BYTES);
-        }
+        let mut offset = u64::from(request.start) * BLOCK_BYTES;
+        sendfile(&sink, file, Some(&mut offset), usize::try_from(length(request)).map_err(io::Error::other)?)?;
     }
+    Ok(bytes_from_disk()? - before)
 }
 
 fn length(request: &Range<u32>) -> u64 {
