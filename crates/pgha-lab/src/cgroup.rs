@@ -12,6 +12,7 @@ use std::{
 use crate::{
     command,
     error::{Error, Result},
+    metrics::Metrics,
     topology::Node,
 };
 
@@ -99,32 +100,41 @@ pub(crate) fn share_cpu(group: &str, pids: &[i32]) -> Result<()> {
     join(&v1_directory("cpu", group), pids)
 }
 
-/// What a host may use.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Limits {
-    /// In addition to the memory that it has already.
-    pub(crate) cache_bytes: u64,
-    pub(crate) reads_per_second: u64,
-    pub(crate) read_bytes_per_second: u64,
-}
-
-/// Limits a group with these processes until it is removed. `device` is the `MAJOR:MINOR` of its disk.
-pub(crate) fn limit(group: &str, pids: &[i32], device: &str, limits: Limits) -> Result<()> {
-    let Limits { cache_bytes, reads_per_second: reads, read_bytes_per_second: bytes } = limits;
-    let write = |file: PathBuf, value: String| fs::write(&file, value).map_err(Error::io("writing", &file));
+/// Limits a group with these processes to `bytes` more than the memory that it has already, until it is removed.
+pub(crate) fn limit_memory(group: &str, pids: &[i32], bytes: u64) -> Result<()> {
     if let [unified] = &directories(group)?[..] {
         let current = unified.join("memory.current");
         let used = fs::read_to_string(&current).map_err(Error::io("reading", &current))?;
-        write(unified.join("memory.max"), (used.trim().parse::<u64>().unwrap_or_default() + cache_bytes).to_string())?;
-        return write(unified.join("io.max"), format!("{device} riops={reads} rbps={bytes}"));
+        return set(&unified.join("memory.max"), &(used.trim().parse::<u64>().unwrap_or_default() + bytes).to_string());
     }
-    let [blkio, memory] = ["blkio", "memory"].map(|controller| v1_directory(controller, group));
-    join(&blkio, pids)?;
+    let memory = v1_directory("memory", group);
     // Pages stay charged to the previous group.
     join(&memory, pids)?;
-    write(blkio.join("blkio.throttle.read_iops_device"), format!("{device} {reads}"))?;
-    write(blkio.join("blkio.throttle.read_bps_device"), format!("{device} {bytes}"))?;
-    write(memory.join("memory.limit_in_bytes"), cache_bytes.to_string())
+    set(&memory.join("memory.limit_in_bytes"), &bytes.to_string())
+}
+
+/// The `memory.stat` of a group that [`limit_memory`] has limited.
+pub(crate) fn memory_statistics(group: &str) -> Result<Metrics> {
+    let file = match &directories(group)?[..] {
+        [unified] => unified.join("memory.stat"),
+        _ => v1_directory("memory", group).join("memory.stat"),
+    };
+    Ok(Metrics::parse(&fs::read_to_string(&file).map_err(Error::io("reading", &file))?))
+}
+
+/// Limits the reads and bytes per second of a group with these processes. `device` is the `MAJOR:MINOR` of its disk.
+pub(crate) fn limit_reads(group: &str, pids: &[i32], device: &str, reads: u64, bytes: u64) -> Result<()> {
+    if let [unified] = &directories(group)?[..] {
+        return set(&unified.join("io.max"), &format!("{device} riops={reads} rbps={bytes}"));
+    }
+    let blkio = v1_directory("blkio", group);
+    join(&blkio, pids)?;
+    set(&blkio.join("blkio.throttle.read_iops_device"), &format!("{device} {reads}"))?;
+    set(&blkio.join("blkio.throttle.read_bps_device"), &format!("{device} {bytes}"))
+}
+
+fn set(file: &Path, value: &str) -> Result<()> {
+    fs::write(file, value).map_err(Error::io("writing", file))
 }
 
 fn join(dir: &Path, pids: &[i32]) -> Result<()> {

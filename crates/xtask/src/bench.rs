@@ -166,6 +166,7 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     // Patroni's results never decide the exit status.
     let held = if options.has_column(Column::Pgha) && options.table != [Table::Throughput] {
         report.sides.iter().any(|side| side.name == PGHA.name && side.holds())
+            && report.warm_up.iter().all(|(name, side)| *name != PGHA.name || side.failures.is_empty())
     } else {
         report.missing.is_empty()
     };
@@ -316,7 +317,7 @@ impl Bench<'_> {
             self.disturbances(report, measured)?;
         }
         if self.options.has_table(Table::WarmUp) {
-            report.warm_up.push((measured.name, WarmUp::measure(measured.cluster, measured.software)?));
+            report.warm_up.push((measured.name, WarmUp::measure(measured.cluster, measured.software)));
             report::write(self.directory, report.markdown(), report)?;
         }
         Ok(())

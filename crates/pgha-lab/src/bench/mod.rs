@@ -3,6 +3,7 @@
 mod application;
 mod disturbance_table;
 mod figures;
+mod limited_host;
 mod limits;
 mod paths;
 mod report;

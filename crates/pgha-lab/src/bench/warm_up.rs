@@ -8,10 +8,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{limits::COMPLETE, throughput};
+use super::{
+    limited_host::{LimitedHost, MEMORY_BYTES, READ_BYTES_PER_SECOND, READS_PER_SECOND},
+    limits::COMPLETE,
+    throughput,
+};
 use crate::{
-    Disk, Error, Host, Lab, Result, Target,
-    cgroup::{self, Limits},
+    Disk, Error, Lab, Result,
     cluster::{Cluster, Complete, DATABASES},
     command,
     faults::{Software, await_separation, lose_power},
@@ -22,13 +25,10 @@ use crate::{
     workload::load,
 };
 
-/// The disk has the ratio of a cloud volume's two limits.
-const LIMITS: Limits = Limits { cache_bytes: 384 << 20, reads_per_second: 300, read_bytes_per_second: 12 << 20 };
+/// 520 MB of sparse pages, which load fast.
+const TABLES: [&str; 5] = ["--initialize", "--init-steps=dtgp", "--quiet", "--scale=4", "--fillfactor=10"];
 
-/// 390 MB of sparse pages, which load fast.
-const TABLES: [&str; 4] = ["--initialize", "--quiet", "--scale=3", "--fillfactor=10"];
-
-/// The first half of the table, which is three times the shared buffers.
+/// The start of the table, which is three times the shared buffers.
 const WORKING_SET: u64 = 25_000 * 8192;
 const SCRIPT: &str = r"\set aid random(1, 150000)
 \if :aid % 50 = 0
@@ -42,21 +42,20 @@ select abalance from pgbench_accounts where aid = :aid;
 const OFFERED: [&str; 2] = ["--time=1", "--rate=2000"];
 const BASELINE_RUNS: usize = 10;
 const PAIRS: usize = 10;
-const SLOWEST: Duration = Duration::from_mins(6);
-const CACHED: &str = "pgha_prewarm_cached_bytes";
+const SLOWEST: Duration = Duration::from_secs(150);
 
-/// The measurements of one cluster. Times are in seconds, and rates in transactions per second.
-#[derive(Debug, Clone, serde::Serialize)]
+/// The measurements of one cluster, as far as they got. Times are in seconds, and rates in transactions per second.
+#[derive(Debug, Clone, Default, serde::Serialize)]
 pub struct WarmUp {
     baseline: f64,
-    /// Until an empty standby reports that it is warm; `None` without prewarming.
-    prewarming: Option<f64>,
     /// The highest rate with prewarming off and on.
     steady: Vec<[f64; 2]>,
-    after_power_loss: f64,
     /// From the command until the old primary stops, and its rate meanwhile.
-    before_switchover: (f64, f64),
-    after_switchover: f64,
+    before_switchover: Option<(f64, f64)>,
+    after_switchover: Option<f64>,
+    after_power_loss: Option<f64>,
+    /// Why a figure is missing.
+    pub failures: Vec<String>,
 }
 
 impl WarmUp {
@@ -72,24 +71,54 @@ impl WarmUp {
         })
     }
 
-    /// Measures a new cluster on such hosts.
-    pub fn measure(cluster: &Cluster<'_>, software: &Software) -> Result<Self> {
-        await_separation(cluster)?;
-        let Complete { primary, sync, other } = cluster.await_complete(COMPLETE)?;
+    /// Measures a new cluster on such hosts, of which one stays off. A failed trial does not prevent the next.
+    pub fn measure(cluster: &Cluster<'_>, software: &Software) -> Self {
+        let mut it = Self::default();
+        match it.prepare(cluster) {
+            Ok(readers) => {
+                if readers.prewarms {
+                    it.attempt("the steady state", |it| readers.off_and_on(&mut it.steady));
+                }
+                it.attempt("the switchover", |it| it.switch_over(&readers, software));
+                it.attempt("the power loss", |it| it.power_loss(&readers, software));
+            }
+            Err(error) => it.fail("the baseline", &error),
+        }
+        it
+    }
+
+    fn attempt(&mut self, what: &str, trial: impl FnOnce(&mut Self) -> Result<()>) {
+        tracing::info!("measuring {what}");
+        let begun = Instant::now();
+        if let Err(error) = trial(self) {
+            self.fail(what, &error);
+        }
+        tracing::info!("{what} took {:.0?}; so far: {self:.1?}", begun.elapsed());
+    }
+
+    fn fail(&mut self, what: &str, error: &Error) {
+        self.failures.push(format!("{what} was not measured: {error}").replace('\n', " "));
+    }
+
+    fn prepare<'a>(&mut self, cluster: &'a Cluster<'a>) -> Result<Readers<'a>> {
+        tracing::info!("loading the tables");
+        // The time of day must not decide the result.
+        let stop_timers = "systemctl stop 'pgha-backup*.timer' 'pgha-restore-test*.timer'";
+        cluster.lab.in_parallel(|host| host.run(stop_timers).map(drop))?;
+        let primary = cluster.await_complete(COMPLETE)?.primary;
         let readers = Readers::create(cluster, &primary)?;
-        [&sync, &other].iter().try_for_each(|name| cool(cluster, software, name))?;
-        let (baseline, prewarming) = readers.settle(&primary, &sync)?;
-        let steady = if prewarming.is_some() { readers.off_and_on(&primary)? } else { Vec::new() };
+        self.baseline = readers.usual_rate(&primary)?;
+        Ok(readers)
+    }
 
-        let (victim, begun) = (cluster.host(&primary)?, Instant::now());
-        let after_power_loss = lose_power(&victim, || readers.await_rate(&sync, baseline, begun))?;
-        victim.power_on()?;
-
+    /// The successor is cold when the command starts.
+    fn switch_over(&mut self, readers: &Readers<'_>, software: &Software) -> Result<()> {
+        let (cluster, baseline) = (readers.cluster, self.baseline);
         await_separation(cluster)?;
         let Complete { primary, sync, other } = cluster.await_complete(COMPLETE)?;
-        cool(cluster, software, &sync)?;
-        let operator = cluster.host(&other)?;
-        let (before_switchover, after_switchover) = thread::scope(|scope| {
+        let (operator, successor) = (cluster.host(&other)?, LimitedHost::cool(cluster, software, &sync)?);
+        successor.throttle()?;
+        thread::scope(|scope| {
             let begun = Instant::now();
             let command = scope.spawn(|| software.switch_over(&operator, &primary, &sync));
             let (mut rates, mut served) = (Vec::new(), begun);
@@ -98,12 +127,37 @@ impl WarmUp {
             {
                 rates.push(rate);
                 served = Instant::now();
+                let usage = successor.usage()?;
+                tracing::info!("{:5.1} s {rate:5.0} tps on {primary}; {usage}", (served - begun).as_secs_f64());
             }
-            let after = readers.await_rate(&sync, baseline, served);
-            command.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
-            Ok::<_, Error>((((served - begun).as_secs_f64(), median(rates).unwrap_or(baseline)), after?))
-        })?;
-        Ok(Self { baseline, prewarming, steady, after_power_loss, before_switchover, after_switchover })
+            self.before_switchover = Some(((served - begun).as_secs_f64(), median(rates).unwrap_or(baseline)));
+            // A command that was refused ends the trial at once.
+            let running = if command.is_finished() { join(command).map(|()| None)? } else { Some(command) };
+            let after = readers.await_rate(&successor, baseline, served);
+            self.after_switchover = after.as_ref().ok().copied();
+            running.map_or(Ok(()), join).and(after.map(drop))
+        })
+    }
+
+    /// The standbys begin cold. Their disks are throttled last, because prewarming in the background would take minutes.
+    fn power_loss(&mut self, readers: &Readers<'_>, software: &Software) -> Result<()> {
+        let cluster = readers.cluster;
+        let Complete { primary, sync, other } = cluster.await_complete(COMPLETE)?;
+        let standbys = [LimitedHost::cool(cluster, software, &sync)?, LimitedHost::cool(cluster, software, &other)?];
+        await_separation(cluster)?;
+        if readers.prewarms {
+            until("a warm standby", SLOWEST, || {
+                let (rate, usage) = (readers.rate(&primary, &OFFERED)?, standbys[0].usage()?);
+                tracing::info!("{rate:5.0} tps on {primary}; {usage}");
+                Ok(if standbys[0].cached()? >= WORKING_SET * 9 / 10 { Ok(()) } else { Err(usage) })
+            })?;
+        }
+        readers.usual_rate(&primary)?;
+        standbys.iter().try_for_each(LimitedHost::throttle)?;
+        let successor = &standbys[usize::from(cluster.await_complete(COMPLETE)?.sync != sync)];
+        let (victim, baseline, begun) = (cluster.host(&primary)?, self.baseline, Instant::now());
+        self.after_power_loss = Some(lose_power(&victim, || readers.await_rate(successor, baseline, begun))?);
+        Ok(())
     }
 
     /// A paragraph and tables, with ratios to the first cluster.
@@ -111,49 +165,51 @@ impl WarmUp {
         let Some((_, first)) = sides.first() else { return String::new() };
         let mut text = format!(
             "\nSeconds from the end of the old primary until throughput is back at 90%. pgbench offers 2,000 transactions per second \
-             in runs of 1 s: 2% inserts, and random reads of {} MB. Hosts have {} MB of page cache, and read {} times or {} MB per \
-             second. The standbys' cache is emptied before the workload begins, and again right before the switchover.\n\n\
+             in runs of 1 s: 2% inserts, and random reads of {} MB. Successors have {} MB for their page cache, and read \
+             {READS_PER_SECOND} times or {} MB per second. Their cache is emptied right before the switchover command. It is also \
+             emptied before the power loss, which waits until they have prewarmed from a disk that is not yet throttled.\n\n\
              | cluster | rate before | after a power loss, s | ratio | after a switchover, s | ratio | \
              served after the switchover command, s | rate meanwhile |\n|---|---:|---:|---:|---:|---:|---:|---:|\n",
             WORKING_SET >> 20,
-            LIMITS.cache_bytes >> 20,
-            LIMITS.reads_per_second,
-            LIMITS.read_bytes_per_second >> 20,
+            MEMORY_BYTES >> 20,
+            READ_BYTES_PER_SECOND >> 20,
         );
+        let cell = |value: Option<f64>| value.map_or_else(|| "–".to_owned(), |value| format!("{value:.1}"));
+        let compared = |own: Option<f64>, base: Option<f64>| {
+            format!("{} | {}", cell(own), cell(own.zip(base).map(|(own, base)| own / base)))
+        };
         for (name, side) in sides {
-            let Self { baseline, after_power_loss: loss, after_switchover: switchover, .. } = side;
-            let (served, rate) = side.before_switchover;
+            let (served, rate) = side.before_switchover.unzip();
             text += &format!(
-                "| {name} | {baseline:.0} | {loss:.1} | {:.1} | {switchover:.1} | {:.1} | {served:.1} | {rate:.0} |\n",
-                loss / first.after_power_loss,
-                switchover / first.after_switchover,
+                "| {name} | {:.0} | {} | {} | {} | {} |\n",
+                side.baseline,
+                compared(side.after_power_loss, first.after_power_loss),
+                compared(side.after_switchover, first.after_switchover),
+                cell(served),
+                cell(rate),
             );
         }
         for (name, side) in sides {
-            let Some(seconds) = side.prewarming else { continue };
-            text += &format!(
-                "\n{name}: an empty standby reported that it was warm after {seconds:.0} s. The highest rates are medians of {PAIRS} \
-                 pairs of runs of 3 s. Each run with `prewarm` has one pass, which is ten times the usual frequency.\n\n{}",
-                throughput::table(["`prewarm` off", "on"], &side.steady)
-            );
+            text.extend(side.failures.iter().map(|failure| format!("\n{name}: {failure}\n")));
+            if !side.steady.is_empty() {
+                text += &format!(
+                    "\n{name}: the highest rates, as medians of {} pairs of runs of 3 s. Each run with `prewarm` has one pass, which \
+                     is ten times the usual frequency, so the usual cost is a tenth of the change.\n\n{}",
+                    side.steady.len(),
+                    throughput::table(["`prewarm` off", "on"], &side.steady)
+                );
+            }
         }
         text
     }
 }
 
-/// Limits a standby, and drops its tables from the page cache, as a reboot or a long time of other I/O would.
-fn cool(cluster: &Cluster<'_>, software: &Software, name: &str) -> Result<()> {
-    let (host, data) = (cluster.host(name)?, (software.data)());
-    server(cluster, &host).query("checkpoint", COMPLETE)?;
-    host.run(&format!(
-        "sync --file-system {data} && find {data}/base -type f -size +1M -exec dd if={{}} iflag=nocache count=0 status=none ';'"
-    ))?;
-    let device = host.run(&format!("mountpoint --fs-devno {}", Disk::Databases.mount_point()))?;
-    cgroup::limit(&cgroup::of(&host.node), &host.pids(&Target::Everything)?, device.trim(), LIMITS)
+fn join<T>(thread: thread::ScopedJoinHandle<'_, T>) -> T {
+    thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
-fn server(cluster: &Cluster<'_>, host: &Host) -> Server {
-    cluster.balancer.at((host.address(), 5432).into())
+fn server(cluster: &Cluster<'_>, member: &str) -> Result<Server> {
+    Ok(cluster.balancer.at((cluster.host(member)?.address(), 5432).into()))
 }
 
 /// It connects only to a primary.
@@ -167,16 +223,21 @@ fn pgbench(server: &Server) -> Command {
 struct Readers<'a> {
     cluster: &'a Cluster<'a>,
     script: PathBuf,
+    /// Whether the cluster has prewarming.
+    prewarms: bool,
 }
 
 impl<'a> Readers<'a> {
     /// Returns when all members have the tables.
     fn create(cluster: &'a Cluster<'a>, primary: &str) -> Result<Self> {
-        let readers = Self { cluster, script: cluster.lab.controller_directory()?.join("warm-up.sql") };
+        let prewarms = cluster.metrics()?.iter().flatten().any(|it| it.get("pgha_prewarm_hot_bytes").is_some());
+        let readers = Self { cluster, script: cluster.lab.controller_directory()?.join("warm-up.sql"), prewarms };
         fs::write(&readers.script, SCRIPT).map_err(Error::io("writing", &readers.script))?;
-        let primary = server(cluster, &cluster.host(primary)?);
+        let primary = server(cluster, primary)?;
         let mut create = pgbench(&primary);
         netns::within(|| command::run(create.args(TABLES)))??;
+        // In pgbench's session, the loaded rows could be counted after the vacuum, and be due for another one.
+        primary.query("vacuum analyze", COMPLETE)?;
         primary.query("checkpoint; create table loaded ()", COMPLETE)?;
         for name in DATABASES {
             until("the replay of the tables", COMPLETE, || {
@@ -189,7 +250,7 @@ impl<'a> Readers<'a> {
 
     /// The rate of one run, or why a client could not connect, or lost its connection.
     fn run(&self, member: &str, options: &[&str]) -> Result<Result<f64, String>> {
-        let mut pgbench = pgbench(&server(self.cluster, &self.cluster.host(member)?));
+        let mut pgbench = pgbench(&server(self.cluster, member)?);
         pgbench.args(["--no-vacuum", "--protocol=prepared", "--client=8", "--file"]).arg(&self.script).args(options);
         let output = netns::within(|| command::capture(&mut pgbench))??;
         Ok(load::rate(&output.stdout).filter(|_| output.success()).ok_or(output.stderr))
@@ -199,53 +260,64 @@ impl<'a> Readers<'a> {
         self.run(primary, options)?.map_err(|why| Error::State(format!("pgbench failed on {primary}: {why}")))
     }
 
-    /// Runs until `standby` is as warm as it gets. Returns the rate, and the time if it has prewarmed.
-    fn settle(&self, primary: &str, standby: &str) -> Result<(f64, Option<f64>)> {
-        let (begun, mut rates) = (Instant::now(), Vec::new());
-        let has_prewarmed = until("a warm standby", SLOWEST, || {
-            rates.push(self.rate(primary, &OFFERED)?);
-            let metrics = DATABASES.into_iter().zip(self.cluster.metrics()?).find(|(name, _)| *name == standby);
-            Ok(match metrics.and_then(|(_, metrics)| metrics).map(|metrics| metrics.get(CACHED)) {
-                Some(None) if rates.len() >= BASELINE_RUNS => Ok(false),
-                Some(Some(cached)) if cached >= WORKING_SET * 9 / 10 => Ok(true),
-                cached => Err(format!("{CACHED}: {:?}", cached.flatten())),
-            })
-        })?;
-        let settled = (median(rates).unwrap_or_default(), has_prewarmed.then(|| begun.elapsed().as_secs_f64()));
-        tracing::info!("the rate, and the seconds of prewarming: {settled:.0?}");
-        Ok(settled)
+    fn usual_rate(&self, primary: &str) -> Result<f64> {
+        let rates = (0..BASELINE_RUNS).map(|_| self.rate(primary, &OFFERED)).collect::<Result<Vec<_>>>()?;
+        tracing::info!("tps on {primary}: {rates:.0?}");
+        Ok(median(rates).unwrap_or_default())
     }
 
     /// Changes the setting during each run, so that the pass which that starts is within the run.
-    fn off_and_on(&self, primary: &str) -> Result<Vec<[f64; 2]>> {
-        let host = self.cluster.host(primary)?;
+    fn off_and_on(&self, pairs: &mut Vec<[f64; 2]>) -> Result<()> {
+        let primary = self.cluster.await_complete(COMPLETE)?.primary;
+        let host = self.cluster.host(&primary)?;
         let rate = |prewarm: bool| {
             thread::scope(|scope| {
                 let change = scope.spawn(|| host.run(&format!("pghactl config set prewarm={prewarm}")));
-                let rate = self.rate(primary, &["--time=3"]);
-                change.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)).and(rate)
+                let rate = self.rate(&primary, &["--time=3"]);
+                join(change).and(rate)
             })
         };
-        let pairs = (0..PAIRS).map(|_| Ok([rate(false)?, rate(true)?])).collect::<Result<Vec<_>>>()?;
-        tracing::info!("the highest rates with prewarming off and on: {pairs:.0?}");
-        Ok(pairs)
+        for _ in 0..PAIRS {
+            // The later trials need prewarming, also if the first run has failed.
+            let (off, on) = (rate(false), rate(true));
+            let pair = [off?, on?];
+            tracing::info!("tps with prewarming off and on: {pair:.0?}");
+            pairs.push(pair);
+        }
+        Ok(())
     }
 
     /// The seconds from `since` to the first run that reaches 90% of `baseline`, as one of the next two does.
-    fn await_rate(&self, successor: &str, baseline: f64, since: Instant) -> Result<f64> {
+    fn await_rate(&self, successor: &LimitedHost, baseline: f64, since: Instant) -> Result<f64> {
         let mut runs: Vec<(f64, f64)> = Vec::new();
-        let seconds = until("90% of the throughput", SLOWEST, || {
-            match self.run(successor, &OFFERED)? {
-                Ok(rate) => runs.push((since.elapsed().as_secs_f64() - 1.0, rate)),
+        until("90% of the throughput", SLOWEST, || {
+            let rate = match self.run(successor.host.name(), &OFFERED)? {
+                Ok(rate) => rate,
                 Err(why) => return Ok(Err(why)),
-            }
+            };
+            let (begun, usage) = (since.elapsed().as_secs_f64() - 1.0, successor.usage()?);
+            tracing::info!("{begun:5.1} s {rate:5.0} tps on {usage}");
+            runs.push((begun, rate));
             let is_back = |(_, rate): &(f64, f64)| *rate >= 0.9 * baseline;
             Ok(match runs.last_chunk::<3>() {
                 Some([first, others @ ..]) if is_back(first) && others.iter().any(is_back) => Ok(first.0),
-                _ => Err(format!("{runs:.0?}")),
+                _ => Err(format!("{rate:.0} of {baseline:.0} transactions per second")),
             })
-        })?;
-        tracing::info!("90% after {seconds:.1} s; seconds and rates: {runs:.0?}");
-        Ok(seconds)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_trial_leaves_the_other_figures() {
+        let ours = WarmUp { after_switchover: Some(2.0), after_power_loss: Some(4.0), ..WarmUp::default() };
+        let mut theirs = WarmUp { baseline: 2000.0, after_power_loss: Some(90.0), ..WarmUp::default() };
+        theirs.attempt("the switchover", |_| Err(Error::State("refused".to_owned())));
+        let text = WarmUp::markdown(&[("pgha", ours), ("Patroni", theirs)]);
+        assert!(text.contains("| Patroni | 2000 | 90.0 | 22.5 | – | – | – | – |\n"), "{text}");
+        assert!(text.contains("Patroni: the switchover was not measured: refused\n"), "{text}");
     }
 }
