@@ -4,6 +4,7 @@
 
 mod catalog;
 mod command;
+mod script;
 #[cfg(test)]
 mod tests;
 mod transfer;

@@ -79,6 +79,22 @@ async fn a_database_returns_with_its_properties_and_without_its_subscriptions() 
 }
 
 #[tokio::test]
+async fn an_owners_functions_gain_no_privileges() {
+    Box::pin(with_servers(async |side, live, transfer| {
+        side.sql("postgres", "CREATE DATABASE shop OWNER app");
+        side.sql("shop", include_str!("hostile.sql"));
+        let before = dump(side, "shop");
+
+        Box::pin(restore(transfer, "shop", None)).await.unwrap();
+        for server in [side, live] {
+            assert_eq!(server.sql("postgres", "SELECT rolname FROM pg_roles WHERE rolsuper"), "postgres\n");
+        }
+        assert_eq!(dump(live, "shop"), before);
+    }))
+    .await;
+}
+
+#[tokio::test]
 async fn a_failed_restore_leaves_the_existing_database_and_can_be_repeated() {
     Box::pin(with_servers(async |side, live, transfer| {
         side.sql("postgres", "CREATE ROLE gone; CREATE DATABASE shop IS_TEMPLATE true");

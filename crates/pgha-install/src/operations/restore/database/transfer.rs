@@ -1,6 +1,6 @@
-//! Loads a database under its staging name with `pg_dump` and `pg_restore`, and gives it its own name.
+//! Loads a database under its staging name from `pg_dump`, and gives it its own name.
 //!
-//! Those programs cannot change a name, so the database is renamed in the side copy, which has left recovery.
+//! A dump cannot change a name, so the database is renamed in the side copy, which has left recovery.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -8,12 +8,15 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::catalog::{CHECK, Contents, Server};
-use crate::host::sql::{identifier, literal};
+use super::script::{OPEN_ROUTINES, Script};
+use crate::host::sql::{Psql, identifier, literal};
 use crate::output::event::Failure;
 use crate::resource::sql::Name;
 
 pub(super) const LOAD: &str = "load the database";
 pub(super) const RENAME: &str = "rename the database";
+const ROUTINES: &str =
+    concat!("CREATE SCHEMA pgha_restore;\n", include_str!("../sandbox.sql"), include_str!("load.sql"));
 /// Digits follow it.
 const STAGING: &str = "pgha_restoring_";
 const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -70,7 +73,8 @@ impl Transfer<'_> {
         let mut left_out: Vec<String> = subscriptions.map(|it| format!("the subscription {}", Name(it))).collect();
         // It can be created only in the database that `cron.database_name` names.
         if contents.extensions.remove("pg_cron") {
-            psql.clone().database(&staging).run(remote, CHECK, "DROP EXTENSION pg_cron CASCADE").await?;
+            let psql = psql.clone().database(&staging).set("session_replication_role", "replica");
+            psql.run(remote, CHECK, "DROP EXTENSION pg_cron CASCADE").await?;
             left_out.push("the extension pg_cron, with its jobs".to_owned());
         }
         Ok((contents, left_out))
@@ -88,35 +92,48 @@ impl Transfer<'_> {
     /// Only superusers can connect to the result. `finish` runs in it, and `sent` counts the bytes.
     pub(super) async fn load(&self, finish: &str, sent: &Cell<u64>) -> Result<(), Failure> {
         let (Server { remote, psql }, staging) = (&self.primary, self.staging());
+        // Only the rename waits for a standby. A user mapping has a password.
+        let sink = alike(&self.primary).set("synchronous_commit", "local").set("temp_file_limit", "-1").confidential();
         // No schema has this name, which leaves the database's own properties and privileges.
-        self.pipe("--schema-only -B --exclude-schema='*'", "--create --schema=pg_none --dbname=postgres", sent).await?;
-        // The privileges of objects are restored last, and until then `PUBLIC` can call every function.
+        let create = sink.client("pg_restore", "-w --exit-on-error --create --schema=pg_none --dbname=postgres");
+        self.pipe("-Fc -Z0 --schema-only -B --exclude-schema='*'", &create, <[u8]>::to_vec).await?;
         let close = format!("ALTER DATABASE {staging} CONNECTION LIMIT 0; {}", terminate(&self.is_staged()));
         psql.run(remote, LOAD, &close).await?;
-        self.pipe("--no-subscriptions", &format!("--dbname={staging}"), sent).await?;
+
+        // Keeps the restored event triggers from firing.
+        let sink = sink.database(&staging).set("session_replication_role", "replica").set("jit", "off");
+        let sink = sink.set("client_min_messages", "error").timeout(LONG_TIMEOUT);
+        sink.run(remote, LOAD, ROUTINES).await?;
+        let load = format!("{} >/dev/null", sink.command());
+        // A single dump would restore the privileges last, after the owners' functions have run without their limits.
+        for sections in ["--section=pre-data", "--section=data --section=post-data"] {
+            let mut script = Script::default();
+            let convert = |dump: &[u8]| {
+                sent.set(sent.get() + dump.len() as u64);
+                script.convert(dump)
+            };
+            self.pipe(&format!("--no-subscriptions --disable-dollar-quoting {sections}"), &load, convert).await?;
+            sink.run(remote, LOAD, OPEN_ROUTINES).await?;
+        }
         let sql = format!(
-            "SELECT set_config(name, '0', false) FROM pg_settings WHERE name = 'transaction_timeout';\nANALYZE;\n{finish}"
+            "SELECT set_config(name, '0', false) FROM pg_settings WHERE name = 'transaction_timeout';\n\
+             DROP SCHEMA pgha_restore CASCADE;\nANALYZE;\n{finish}"
         );
-        psql.clone().database(&staging).timeout(LONG_TIMEOUT).run(remote, LOAD, &sql).await.map(drop)
+        sink.run(remote, LOAD, &sql).await.map(drop)
     }
 
-    async fn pipe(&self, dump_options: &str, restore_options: &str, sent: &Cell<u64>) -> Result<(), Failure> {
-        let [source, sink] = [&self.copy, &self.primary]
-            .map(|it| it.psql.clone().on(it.remote.host).set("lc_monetary", "C").set("array_nulls", "on"));
+    async fn pipe(&self, options: &str, sink: &str, convert: impl FnMut(&[u8]) -> Vec<u8>) -> Result<(), Failure> {
         // This encoding converts nothing, and both databases have the same.
-        let dump_options = format!("-w -Fc -Z0 --encoding=SQL_ASCII {dump_options}");
-        let dump = source.database(&self.staging()).client("pg_dump", &dump_options);
-        // Only the rename waits for a standby. A user mapping has a password.
-        let sink = sink.set("synchronous_commit", "local").set("temp_file_limit", "-1").confidential();
-        let restore = sink.client("pg_restore", &format!("-w --exit-on-error {restore_options}"));
+        let options = format!("-w --encoding=SQL_ASCII {options}");
+        let dump = alike(&self.copy).database(&self.staging()).client("pg_dump", &options);
         let (copy, primary) = (self.copy.remote, self.primary.remote);
-        let count = |bytes: usize| sent.set(sent.get() + bytes as u64);
-        let ended = Box::pin(copy.session.pipe(&dump, &primary.session, &restore, START_TIMEOUT, count)).await;
-        // `pg_restore` fails on a dump that is cut short.
+        let ended = Box::pin(copy.session.pipe(&dump, &primary.session, sink, START_TIMEOUT, convert)).await;
         match ended.map_err(|error| primary.broken(LOAD, &error))? {
             (Some(dumped), _) if !dumped.ok() => Err(copy.failure(LOAD, dumped.error_summary())),
             (_, restored) if !restored.ok() => Err(primary.failure(LOAD, restored.error_summary())),
-            _ => Ok(()),
+            // `psql` accepts a dump that is cut short.
+            (None, _) => Err(copy.failure(LOAD, "pg_dump has not finished; run again")),
+            (Some(_), _) => Ok(()),
         }
     }
 
@@ -147,6 +164,11 @@ impl Transfer<'_> {
     fn is_staged(&self) -> String {
         format!("datname = '{}'", self.staging())
     }
+}
+
+/// A session that reads and prints each value as the other server does.
+fn alike(server: &Server<'_>) -> Psql {
+    server.psql.clone().on(server.remote.host).set("lc_monetary", "C").set("array_nulls", "on")
 }
 
 fn terminate(condition: &str) -> String {
