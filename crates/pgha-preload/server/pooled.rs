@@ -72,10 +72,10 @@ fn recognize(kind: u8) {
     match (READY.load(Relaxed), kind) {
         (ready @ 0..2, b'Z') => READY.store(ready + 1, Relaxed),
         (1, _) if !postgres::is_walsender() => {
-            if let Some(tracked) = postgres::with_query(parse) {
-                if TRACKED.get_or_init(|| tracked).statements {
-                    postgres::intercept_analysis(shared::analyzed);
-                }
+            if let Some(tracked) = postgres::with_query(parse)
+                && TRACKED.get_or_init(|| tracked).statements
+            {
+                postgres::intercept_analysis(shared::analyzed);
             }
         }
         _ => {}
