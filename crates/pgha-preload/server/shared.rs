@@ -36,7 +36,7 @@ impl Syntax {
     fn of(text: &[u8]) -> Self {
         Self {
             has_escapes: text.contains(&b'\\') && postgres::has_escapes(),
-            encoding: (!text.is_ascii()).then(postgres::client_encoding),
+            encoding: (!text.is_ascii() && postgres::converts_text()).then(postgres::client_encoding),
         }
     }
 }
@@ -69,9 +69,8 @@ fn find(source: Source<'_>) -> Option<Parsed> {
 /// A parameter whose type no longer fits gets a cast, or another operator.
 fn casts(query: Query) -> Digest {
     query.with_tree(|tree| {
-        let words = || tree.split(|byte| *byte == b' ');
-        let is_wanted = |field: &[u8]| matches!(field, b":opno" | b":funcresulttype" | b":coerceformat");
-        Digest::of(words().zip(words().skip(1)).filter(|(field, _)| is_wanted(field)))
+        const FIELDS: [&[u8]; 4] = [b"opno ", b"opnos ", b"funcresulttype ", b"coerceformat "];
+        Digest::of(tree.split(|byte| *byte == b':').filter(|field| FIELDS.iter().any(|name| field.starts_with(name))))
     })
 }
 
@@ -113,9 +112,20 @@ pub(crate) fn bound() {
 
 /// Notes an error that says that a statement no longer fits, or that it was deallocated without the pooler's knowledge.
 pub(crate) fn failed(error: &[u8]) {
-    let has = |field: &[u8]| error.split(|byte| *byte == 0).any(|it| it == field);
-    let is_shared = || error.windows(PREFIX.len()).any(|it| it == PREFIX);
-    IS_BROKEN.fetch_or(has(b"RRevalidateCachedQuery") || has(b"RFetchPreparedStatement") && is_shared(), Relaxed);
+    let field = |code: u8| error.split(|byte| *byte == 0).find_map(|it| it.strip_prefix(&[code]));
+    let is_stale = match field(b'R').unwrap_or_default() {
+        // The latter two: the type of a parameter was dropped.
+        b"RevalidateCachedQuery" | b"getTypeInputInfo" | b"getTypeBinaryInputInfo" => true,
+        b"FetchPreparedStatement" => error.windows(PREFIX.len()).any(|it| it == PREFIX),
+        _ => false,
+    };
+    IS_BROKEN.fetch_or(is_stale, Relaxed);
+    // An analysis with outdated parameter types can fail before `analyzed` sees it. Its errors have a position.
+    if field(b'P').is_some() && field(b'C').is_some_and(|state| state.starts_with(b"42")) {
+        postgres::with_current_statement(|source| {
+            IS_BROKEN.fetch_or(find(source).is_some_and(|parsed| parsed.casts.is_some()), Relaxed);
+        });
+    }
 }
 
 pub(crate) fn is_broken() -> bool {

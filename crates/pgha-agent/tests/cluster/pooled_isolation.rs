@@ -261,6 +261,7 @@ async fn a_shared_statement_fails_if_its_text_or_types_would_be_read_differently
         "INSERT INTO sizes VALUES ($1, $2)",
         "INSERT INTO sizes SELECT $1, $2",
         "UPDATE sizes SET name = coalesce(name, $2) WHERE size = $1",
+        "DELETE FROM sizes WHERE (size, name) > ($1, $2)",
     ] {
         owner.batch_execute("ALTER TABLE sizes ALTER size TYPE real").await.unwrap();
         let first = client("client_encoding = LATIN1").await;
@@ -275,4 +276,18 @@ async fn a_shared_statement_fails_if_its_text_or_types_would_be_read_differently
         // The next round needs a session without this statement.
         last.batch_execute("SELECT pg_terminate_backend(pg_backend_pid())").await.unwrap_err();
     }
+
+    // These fail before any guard, and must not fail for every later client.
+    let (first, query) = (client("client_encoding = LATIN1").await, "SELECT FROM sizes WHERE size = $1");
+    first.execute(query, &[&0.1_f64]).await.unwrap();
+    owner.batch_execute("ALTER TABLE sizes ALTER size TYPE text").await.unwrap();
+    first.execute(query, &[&0.1_f64]).await.unwrap_err();
+    application(balancer.write_port).await.execute(query, &[&"large"]).await.unwrap();
+
+    let (first, query) = (application(balancer.write_port).await, "SELECT $1::label IS NULL");
+    owner.batch_execute("CREATE DOMAIN label AS text").await.unwrap();
+    first.prepare(query).await.unwrap();
+    owner.batch_execute("DROP DOMAIN label; CREATE DOMAIN label AS text").await.unwrap();
+    first.prepare(query).await.unwrap_err();
+    application(balancer.write_port).await.prepare(query).await.unwrap();
 }
