@@ -54,3 +54,13 @@ INSERT INTO locked.given VALUES (1, 1);
 CREATE TRIGGER early BEFORE UPDATE ON locked.given EXECUTE FUNCTION fire();
 REVOKE ALL ON FUNCTION fire FROM PUBLIC;
 ALTER TABLE locked.given OWNER TO other;
+-- A superuser can load some entries of these kinds.
+SET ROLE app;
+CREATE DOMAIN folded AS int CHECK (VALUE > zero(7));
+CREATE TABLE keyed (n folded DEFAULT 1 CHECK (n > zero(8))) PARTITION BY LIST (n);
+CREATE TABLE keyed_one PARTITION OF keyed FOR VALUES IN (1);
+CREATE TABLE listed (n int) PARTITION BY LIST (n);
+CREATE TABLE listed_default PARTITION OF listed (CHECK (n > zero(9))) DEFAULT;
+CREATE TABLE listed_one PARTITION OF listed FOR VALUES IN (1);
+CREATE TABLE heir (more folded DEFAULT 1 CHECK (more > zero(10))) INHERITS (t);
+CREATE AGGREGATE first(checked[]) (SFUNC = array_larger, STYPE = checked[], INITCOND = '{6}');

@@ -38,8 +38,10 @@ BEGIN
 END $$;
 
 -- What the statements may need and the owner lacks, because a superuser has created the object or privileges have changed since.
-CREATE FUNCTION pgha_restore.missing(kind text, home oid, owner oid, statements text) RETURNS SETOF text LANGUAGE sql AS $$
-    SELECT format('USAGE ON SCHEMA %I', nspname) FROM pg_namespace
+CREATE FUNCTION pgha_restore.missing(kind text, home oid, owner oid, statements text) RETURNS SETOF text
+LANGUAGE plpgsql SET plan_cache_mode = force_generic_plan AS $$
+BEGIN
+    RETURN QUERY SELECT format('USAGE ON SCHEMA %I', nspname) FROM pg_namespace
     WHERE strpos(statements, quote_ident(nspname) || '.') > 0 AND NOT has_schema_privilege(owner, oid, 'USAGE')
     UNION ALL SELECT format('CREATE ON SCHEMA %s', home::regnamespace) WHERE NOT has_schema_privilege(owner, home, 'CREATE')
     UNION ALL SELECT format('CREATE ON TABLESPACE %I', spcname) FROM pg_tablespace
@@ -49,13 +51,20 @@ CREATE FUNCTION pgha_restore.missing(kind text, home oid, owner oid, statements 
     UNION ALL SELECT format('EXECUTE ON FUNCTION %s', oid::regprocedure) FROM pg_proc
     WHERE kind = 'TRIGGER' AND prorettype = 'trigger'::regtype AND NOT has_function_privilege(owner, oid, 'EXECUTE')
         AND strpos(statements, format('FUNCTION %s(', oid::regproc)) > 0
+    -- These can do only what their caller can.
+    UNION ALL SELECT format('EXECUTE ON FUNCTION %s', p.oid::regprocedure) FROM pg_proc p JOIN pg_language l ON l.oid = prolang
+    WHERE kind IN ('TABLE DATA', 'INDEX', 'CONSTRAINT') AND p.oid >= 16384 AND prokind = 'f' AND lanpltrusted AND NOT prosecdef
+        AND proacl IS NOT NULL AND NOT has_function_privilege(owner, p.oid, 'EXECUTE')
+        AND CASE WHEN kind = 'TABLE DATA' THEN EXISTS (SELECT FROM pg_depend WHERE (refclassid, refobjid) = (p.tableoid, p.oid)
+            AND classid IN ('pg_constraint'::regclass, 'pg_attrdef'::regclass)) ELSE strpos(statements, quote_ident(proname) || '(') > 0 END
     UNION ALL SELECT format('%s ON %s', privilege, rel) FROM (
         VALUES ('FK CONSTRAINT', 'REFERENCES', 'REFERENCES'), ('TABLE DATA', 'INSERT', '^INSERT INTO'),
             ('TRIGGER', 'TRIGGER', ' ON')) need (entry, privilege, keyword),
         to_regclass(CASE WHEN entry = kind THEN substring(statements, keyword || ' ((?:\w+|(?:"[^"]*")+)\.(?:\w+|(?:"[^"]*")+))') END) named,
         LATERAL (SELECT named UNION SELECT relid FROM pg_partition_tree(named)) tree (rel)
-    WHERE NOT has_table_privilege(owner, rel, privilege)
-$$;
+    -- Revoking a loan would also revoke the privileges on columns.
+    WHERE NOT CASE privilege WHEN 'TRIGGER' THEN has_table_privilege(owner, rel, privilege) ELSE has_any_column_privilege(owner, rel, privilege) END;
+END $$;
 
 -- Runs an entry as its owner, who has the missing privileges for that time.
 CREATE PROCEDURE pgha_restore.confine(kind text, name text, home oid, owner regrole, statements text) LANGUAGE plpgsql AS $$
@@ -91,15 +100,62 @@ BEGIN
     END IF;
 END $$;
 
+-- Whether the input of a type runs no owner's code. That of a domain runs its constraints, also inside another type.
+CREATE FUNCTION pgha_restore.is_plain(type oid) RETURNS bool LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT CASE
+        WHEN typtype = 'd' THEN pgha_restore.is_plain(typbasetype)
+            AND NOT EXISTS (SELECT FROM pg_constraint WHERE contypid = type AND NOT pgha_restore.is_inert(conbin))
+        WHEN typelem <> 0 THEN pgha_restore.is_plain(typelem)
+        ELSE typtype IN ('b', 'e') OR oid < 16384 AND typtype <> 'c' END
+        FROM pg_type WHERE oid = type);
+END $$;
+
+-- Whether an expression calls only immutable functions that are built in.
+CREATE FUNCTION pgha_restore.is_inert(expression pg_node_tree) RETURNS bool LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN expression::text !~ '\{(COERCETODOMAIN |COERCEVIAIO|ROWCOMPAREEXPR|MINMAXEXPR|JSON|XML)' AND NOT EXISTS (
+        SELECT FROM regexp_matches(expression::text, ':(?:op)?funcid (\d+)', 'g') call LEFT JOIN pg_proc ON oid = call[1]::oid
+        WHERE (oid < 16384 AND provolatile = 'i') IS NOT true);
+END $$;
+
+-- Whether a partition is attached by columns of plain types, and the tables that this validates have only inert constraints.
+CREATE FUNCTION pgha_restore.is_inert_attachment(parent regclass, child regclass) RETURNS bool LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN (SELECT bool_and(NOT EXISTS (SELECT FROM pg_constraint WHERE conrelid = rel AND NOT pgha_restore.is_inert(conbin))
+        AND NOT EXISTS (SELECT FROM pg_partitioned_table, unnest(partattrs) key LEFT JOIN pg_attribute ON (attrelid, attnum) = (rel, key)
+            WHERE partrelid = rel AND pgha_restore.is_plain(atttypid) IS NOT true))
+        FROM (SELECT pg_partition_ancestors(parent) UNION SELECT child UNION SELECT relid FROM pg_partition_tree(child)
+            UNION SELECT relid FROM pg_partitioned_table, pg_partition_tree(partdefid) WHERE partrelid = parent) involved (rel));
+END $$;
+
+-- Whether a definition may evaluate an owner's code. These kinds rarely do, and can need more than their owner can borrow:
+-- a language or parameter for superusers, or the ownership of another table.
+CREATE FUNCTION pgha_restore.evaluates(kind text, statements text) RETURNS bool LANGUAGE plpgsql AS $$
+DECLARE
+    code text := regexp_replace(statements, $r$'[^']*'|"[^"]*"$r$, '''', 'g');
+    -- Only built-in types have no schema.
+    has_constant bool := code ~ $r$'::[\w']+\.$r$;
+    tables regclass[];
+BEGIN
+    IF kind = 'TABLE ATTACH' THEN
+        tables := regexp_match(statements,
+            format('^\s*ALTER TABLE ONLY (%s\.%1$s) ATTACH PARTITION (%1$s\.%1$s) ', '(?:\w+|(?:"[^"]*")+)'));
+        RETURN pgha_restore.is_inert_attachment(tables[1], tables[2]) IS NOT true OR tables IS NULL;
+    END IF;
+    RETURN CASE
+        WHEN kind IN ('DEFAULT', 'FUNCTION', 'PROCEDURE', 'PUBLICATION TABLE', 'STATISTICS') THEN has_constant
+        WHEN kind = 'TABLE' THEN has_constant OR code ~ 'GENERATED ALWAYS AS \(|PARTITION BY'
+        WHEN kind = 'AGGREGATE' THEN code ~ 'INITCOND'
+        ELSE true END;
+END $$;
+
 -- A definition runs the constraints of domains to parse constants, immutable functions to simplify expressions, and casts to
 -- validate foreign keys. While the database has none of these, the superuser can run it, and needs no loans.
 CREATE PROCEDURE pgha_restore.define(kind text, name text, schema text, heading text, statements text) LANGUAGE plpgsql AS $$
-DECLARE
-    is_routine bool := kind IN ('FUNCTION', 'PROCEDURE');
 BEGIN
-    -- These two kinds evaluate only typed constants, and may need a superuser.
-    IF (NOT is_routine AND kind <> 'PUBLICATION TABLE' OR strpos(statements, '''::') > 0)
-        AND (EXISTS (SELECT FROM pg_constraint WHERE contypid >= 16384) OR EXISTS (
+    IF pgha_restore.evaluates(kind, statements)
+        AND (EXISTS (SELECT FROM pg_constraint WHERE contypid >= 16384 AND NOT pgha_restore.is_inert(conbin)) OR EXISTS (
             SELECT FROM pg_proc p JOIN pg_language l ON l.oid = prolang
             WHERE p.oid >= 16384 AND lanname NOT IN ('c', 'internal') AND proowner IN (SELECT oid FROM pg_roles WHERE NOT rolsuper)
                 AND (provolatile = 'i' OR p.oid IN (SELECT castfunc FROM pg_cast))))
@@ -108,24 +164,10 @@ BEGIN
     ELSE
         EXECUTE statements;
     END IF;
-    IF is_routine AND strpos(statements, 'SECURITY DEFINER') > 0 THEN
+    IF kind IN ('FUNCTION', 'PROCEDURE') AND strpos(statements, 'SECURITY DEFINER') > 0 THEN
         CALL pgha_restore.close_routines();
     END IF;
 END $$;
-
--- Whether the input of a type runs only C code. That of a domain runs its constraints, also inside another type.
-CREATE FUNCTION pgha_restore.is_plain(type oid) RETURNS bool LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN (SELECT CASE WHEN typelem <> 0 THEN pgha_restore.is_plain(typelem) ELSE typtype IN ('b', 'e') OR oid < 16384 AND typtype <> 'c' END
-        FROM pg_type WHERE oid = type);
-END $$;
-
--- Whether an expression calls only immutable functions that are built in.
-CREATE FUNCTION pgha_restore.is_inert(expression pg_node_tree) RETURNS bool LANGUAGE sql STABLE AS $$
-    SELECT expression::text !~ '\{(COERCETODOMAIN|COERCEVIAIO|ROWCOMPAREEXPR|MINMAXEXPR|JSON|XML)' AND NOT EXISTS (
-        SELECT FROM regexp_matches(expression::text, ':(?:op)?funcid (\d+)', 'g') call LEFT JOIN pg_proc ON oid = call[1]::oid
-        WHERE (oid < 16384 AND provolatile = 'i') IS NOT true)
-$$;
 
 -- The statements that load a table, given those of the dump. COPY cannot run in the sandbox, so if it could run an owner's code,
 -- it fills a staging table instead.

@@ -95,6 +95,19 @@ async fn an_owners_functions_gain_no_privileges() {
 }
 
 #[tokio::test]
+async fn objects_return_that_their_owners_could_not_create() {
+    Box::pin(with_servers(async |side, live, transfer| {
+        side.sql("postgres", "CREATE DATABASE shop OWNER app");
+        side.sql("shop", include_str!("owners.sql"));
+        let before = dump(side, "shop");
+
+        Box::pin(restore(transfer, "shop", None)).await.unwrap();
+        assert_eq!(dump(live, "shop"), before);
+    }))
+    .await;
+}
+
+#[tokio::test]
 async fn a_failed_restore_leaves_the_existing_database_and_can_be_repeated() {
     Box::pin(with_servers(async |side, live, transfer| {
         side.sql("postgres", "CREATE ROLE gone; CREATE DATABASE shop IS_TEMPLATE true");

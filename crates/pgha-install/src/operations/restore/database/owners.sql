@@ -1,0 +1,34 @@
+-- Objects whose owners could not have created them, in a database in which definitions can run an owner's code.
+CREATE FUNCTION twice(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 2 * $1';
+ALTER FUNCTION twice OWNER TO app;
+CREATE DOMAIN even AS int CHECK (twice(VALUE / 2) = VALUE);
+CREATE DOMAIN positive AS int CHECK (VALUE > 0);
+CREATE TYPE mood AS ENUM ('calm');
+
+CREATE FUNCTION quiet(word text DEFAULT 'a') RETURNS mood LEAKPROOF SET log_statement = none LANGUAGE sql AS $$SELECT 'calm'::public.mood$$;
+ALTER FUNCTION quiet OWNER TO app;
+CREATE AGGREGATE gather(anynonarray) (SFUNC = array_agg_transfn, STYPE = internal, FINALFUNC = array_agg_finalfn, FINALFUNC_EXTRA);
+ALTER AGGREGATE gather(anynonarray) OWNER TO app;
+
+CREATE TABLE events (id positive PRIMARY KEY CHECK (id < 99), n even) PARTITION BY RANGE (id);
+CREATE TABLE "first events" PARTITION OF events FOR VALUES FROM (1) TO (10);
+CREATE TABLE default_events PARTITION OF events DEFAULT;
+CREATE TABLE base (id int PRIMARY KEY, code char(3) DEFAULT 'a', bits bit(2), bytes bytea, n even);
+CREATE TABLE heir () INHERITS (base);
+CREATE STATISTICS pairs ON id, code FROM base;
+ALTER TABLE events ADD FOREIGN KEY (n) REFERENCES base;
+INSERT INTO base VALUES (2, 'ab', '10', '\x00ff', 2);
+INSERT INTO events VALUES (1, 2), (11, 2);
+ALTER TABLE events OWNER TO app;
+ALTER TABLE base OWNER TO app;
+ALTER TABLE "first events" OWNER TO other;
+ALTER TABLE heir OWNER TO other;
+ALTER STATISTICS pairs OWNER TO other;
+
+CREATE FUNCTION private(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1';
+REVOKE ALL ON FUNCTION private FROM PUBLIC;
+CREATE TABLE child (id int REFERENCES base CHECK (private(id) > 0));
+CREATE INDEX ON child (private(id));
+INSERT INTO child VALUES (2);
+GRANT REFERENCES (id) ON base TO other;
+ALTER TABLE child OWNER TO other;
