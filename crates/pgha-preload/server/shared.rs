@@ -122,9 +122,11 @@ pub(crate) fn failed(error: &[u8]) {
     IS_BROKEN.fetch_or(is_stale, Relaxed);
     // An analysis with outdated parameter types can fail before `analyzed` sees it. Its errors have a position.
     if field(b'P').is_some() && field(b'C').is_some_and(|state| state.starts_with(b"42")) {
-        postgres::with_current_statement(|source| {
-            IS_BROKEN.fetch_or(find(source).is_some_and(|parsed| parsed.casts.is_some()), Relaxed);
-        });
+        let is_unguarded = |parsed: &Parsed| parsed.casts.is_some();
+        // A `Describe` does not show its statement.
+        let mut is_affected = with_statements(|all| all.values().any(is_unguarded));
+        postgres::with_current_statement(|source| is_affected = find(source).as_ref().is_some_and(is_unguarded));
+        IS_BROKEN.fetch_or(is_affected, Relaxed);
     }
 }
 
