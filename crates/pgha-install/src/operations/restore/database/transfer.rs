@@ -17,6 +17,10 @@ pub(super) const LOAD: &str = "load the database";
 pub(super) const RENAME: &str = "rename the database";
 const ROUTINES: &str =
     concat!("CREATE SCHEMA pgha_restore;\n", include_str!("../sandbox.sql"), include_str!("load.sql"));
+/// Evaluates index expressions as the table's owner, who may be unable to. Such a table must not cost the others their restore.
+const ANALYZE: &str = r"\set ON_ERROR_STOP off
+SELECT 'ANALYZE ' || oid::regclass FROM pg_class WHERE relkind IN ('r', 'm', 'p') AND NOT relispartition AND NOT relisshared \gexec
+\set ON_ERROR_STOP on";
 /// Digits follow it.
 const STAGING: &str = "pgha_restoring_";
 const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -117,7 +121,7 @@ impl Transfer<'_> {
         }
         let sql = format!(
             "SELECT set_config(name, '0', false) FROM pg_settings WHERE name = 'transaction_timeout';\n\
-             DROP SCHEMA pgha_restore CASCADE;\nANALYZE;\n{finish}"
+             DROP SCHEMA pgha_restore CASCADE;\n{ANALYZE}\n{finish}"
         );
         sink.run(remote, LOAD, &sql).await.map(drop)
     }
