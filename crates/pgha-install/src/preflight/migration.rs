@@ -46,7 +46,7 @@ pub(super) fn check(blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findin
             host,
             "the migration from a version before 1.0 must stop every host's services, and this one is unreachable",
             "bring it back. If it is permanently lost, keep it powered off, delete it from the inventory and give its roles \
-             to other hosts (see docs/guides/upgrade.md)",
+             to other hosts (see docs/guides/maintenance.md#upgrade-pgha)",
         );
     }
     let mut refuse = |what: &str, help: &str| {

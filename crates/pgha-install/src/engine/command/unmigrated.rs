@@ -27,6 +27,7 @@ pub(super) async fn require_migrated(cluster: &Cluster, remotes: &[Remote<'_>], 
     }
     Err(refusal(
         format!("`{verb}` is not possible until the cluster is migrated from its version before 1.0"),
-        "run `pgha-install INVENTORY`, which migrates it with one planned stop (see docs/guides/upgrade.md)",
+        "run `pgha-install INVENTORY`, which migrates it with one planned stop \
+         (see docs/guides/maintenance.md#upgrade-pgha)",
     ))
 }
