@@ -1,5 +1,6 @@
 //! Verifies that WAL reaches the archive.
 
+use futures_util::future::try_join_all;
 use pgha_inventory::model::Archive;
 
 use crate::engine::apply::Run;
@@ -24,9 +25,7 @@ pub(super) async fn verify_archive(run: &Run<'_>, primary: &Remote<'_>) -> Resul
     // `pgbackrest check` fails if any member's host is down.
     if !repositories.is_empty() && cluster.members().count() == run.members().count() && std::mem::take(&mut switch_wal)
     {
-        for repository in repositories {
-            check_repository(repository, cluster).await?;
-        }
+        try_join_all(repositories.iter().map(|repository| check_repository(repository, cluster))).await?;
     }
     if let Archive::Directory { path } = &cluster.archive {
         let others: Vec<&Remote<'_>> = run.members().filter(|member| member.name() != primary.name()).collect();
