@@ -20,7 +20,9 @@ const RUN: [&str; 5] = ["--select-only", "--no-vacuum", "--client=8", "--jobs=2"
 
 /// For each of pgbench's protocols, the transactions per second on each path in each round.
 #[derive(Debug, serde::Serialize)]
-pub struct Paths(Vec<(&'static str, Vec<[f64; 3]>)>);
+pub struct Paths {
+    protocols: Vec<(&'static str, Vec<[f64; 3]>)>,
+}
 
 impl Paths {
     /// Installs the README's cluster with a pooler in a new lab, and measures it.
@@ -47,7 +49,7 @@ impl Paths {
             rows.push((protocol, rounds));
         }
         lab.down()?;
-        Ok(Self(rows))
+        Ok(Self { protocols: rows })
     }
 
     /// A paragraph and a table.
@@ -57,12 +59,25 @@ impl Paths {
              | protocol | direct, per second | through HAProxy | through the pooler |\n|---|---:|---:|---:|\n",
             RUN.join(" ")
         );
-        for (protocol, rounds) in &self.0 {
+        for (protocol, rounds) in &self.protocols {
             let direct = median(rounds.iter().map(|round| round[0])).unwrap_or_default();
             let [haproxy, pooler] =
                 [1, 2].map(|path| median(rounds.iter().map(|round| round[path] / round[0])).unwrap_or_default());
             let _infallible = writeln!(text, "| {protocol} | {direct:.0} | {haproxy:.2} | {pooler:.2} |");
         }
         text
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_report_has_median_ratios_and_is_a_json_object() {
+        let rounds = vec![[100.0, 70.0, 50.0], [200.0, 160.0, 80.0], [400.0, 240.0, 180.0]];
+        let paths = Paths { protocols: vec![("simple", rounds)] };
+        assert!(paths.markdown().ends_with("| simple | 200 | 0.70 | 0.45 |\n"), "{}", paths.markdown());
+        assert!(serde_json::to_value(&paths).unwrap().is_object());
     }
 }
