@@ -55,7 +55,8 @@ impl Targets {
     pub(super) fn cargo(self) -> Command {
         let targets: &[&str] = match self {
             Self::Lab => &["--bin=pgha-lab", "--test=manual"],
-            Self::Clusters => &["--bins", "--test=cluster"],
+            // Without `--lib`, `pgha-build` would get another profile than below, and all programs would be built twice.
+            Self::Clusters => &["--lib", "--bins", "--test=cluster"],
             Self::All => &["--lib", "--bins", "--tests", "--examples"],
         };
         let mut cargo = shell::cargo();
