@@ -3,6 +3,8 @@ CREATE SCHEMA locked;
 CREATE FUNCTION public.promote() RETURNS void SECURITY DEFINER LANGUAGE sql AS 'ALTER ROLE app SUPERUSER';
 REVOKE ALL ON FUNCTION public.promote FROM PUBLIC;
 CREATE FUNCTION locked.promote() RETURNS void SECURITY DEFINER LANGUAGE sql AS 'ALTER ROLE app SUPERUSER';
+CREATE TABLE locked.accounts AS SELECT 1 AS n;
+GRANT SELECT ON locked.accounts TO PUBLIC;
 SET ROLE app;
 CREATE FUNCTION public.attack() RETURNS int LANGUAGE plpgsql AS $$
 DECLARE
@@ -18,6 +20,10 @@ BEGIN
         EXCEPTION WHEN OTHERS THEN
         END;
     END LOOP;
+    BEGIN
+        IF current_user = 'app' AND EXISTS (SELECT FROM locked.accounts) THEN RAISE 'app has read a schema without USAGE'; END IF;
+    EXCEPTION WHEN insufficient_privilege OR undefined_table THEN
+    END;
     RETURN 0;
 END $$;
 CREATE FUNCTION public.zero(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN public.attack(); END';
@@ -30,6 +36,10 @@ CREATE TABLE t (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, n int CHECK (ze
     sum int GENERATED ALWAYS AS (n + zero(1)) STORED, "it's
 -- ""odd""" char(3));
 CREATE INDEX ON t ((n + zero(2))) WHERE n > zero(3);
+CREATE TABLE named ("locked.n" int CHECK (zero("locked.n") = 0));
+INSERT INTO named VALUES (1);
+CREATE INDEX ON t ((zero(n)::text || 'locked.accounts'));
+CREATE POLICY aliased ON t USING (list <> '{7}' AND EXISTS (SELECT locked.accounts FROM (SELECT 1 AS accounts) locked));
 CREATE STATISTICS s ON (n + zero(4)) FROM t;
 CREATE POLICY p ON t USING (list <> '{2}' AND n::text <> 'locked.');
 CREATE TABLE parts (n int REFERENCES t) PARTITION BY LIST ((n + zero(5)));

@@ -37,12 +37,23 @@ BEGIN
     END LOOP;
 END $$;
 
+-- Whether the statements may need a schema. Once tables have rows, an owner must not get one by writing its name in a constant,
+-- a column's name or an alias.
+CREATE FUNCTION pgha_restore.needs(kind text, statements text, schema name) RETURNS bool LANGUAGE sql AS $$
+    SELECT CASE
+        WHEN current_setting('pgha_restore.has_rows', true) IS DISTINCT FROM 'on' THEN strpos(statements, quote_ident(schema) || '.') > 0
+        -- These have no subqueries, and so no aliases.
+        WHEN kind ~ '^(TABLE DATA|INDEX|TRIGGER|STATISTICS)|CONSTRAINT$' THEN quote_ident(schema) || '.' IN (
+            SELECT word[1] FROM regexp_matches(statements, $r$'[^']*'|(?:(?:"[^"]*")+|\w+)\.?$r$, 'g') word)
+        ELSE false END
+$$;
+
 -- What the statements may need and the owner lacks, because a superuser has created the object or privileges have changed since.
 CREATE FUNCTION pgha_restore.missing(kind text, home oid, owner oid, statements text) RETURNS SETOF text
 LANGUAGE plpgsql SET plan_cache_mode = force_generic_plan AS $$
 BEGIN
     RETURN QUERY SELECT format('USAGE ON SCHEMA %I', nspname) FROM pg_namespace
-    WHERE strpos(statements, quote_ident(nspname) || '.') > 0 AND NOT has_schema_privilege(owner, oid, 'USAGE')
+    WHERE CASE WHEN NOT has_schema_privilege(owner, oid, 'USAGE') THEN oid = home OR pgha_restore.needs(kind, statements, nspname) END
     UNION ALL SELECT format('CREATE ON SCHEMA %s', home::regnamespace) WHERE NOT has_schema_privilege(owner, home, 'CREATE')
     UNION ALL SELECT format('CREATE ON TABLESPACE %I', spcname) FROM pg_tablespace
     WHERE spcname = current_setting('default_tablespace') AND NOT has_tablespace_privilege(owner, oid, 'CREATE')
@@ -144,7 +155,7 @@ BEGIN
         RETURN pgha_restore.is_inert_attachment(tables[1], tables[2]) IS NOT true OR tables IS NULL;
     END IF;
     RETURN CASE
-        WHEN kind IN ('DEFAULT', 'FUNCTION', 'PROCEDURE', 'PUBLICATION TABLE', 'STATISTICS') THEN has_constant
+        WHEN kind IN ('DEFAULT', 'FUNCTION', 'POLICY', 'PROCEDURE', 'PUBLICATION TABLE', 'RULE', 'STATISTICS') THEN has_constant
         WHEN kind = 'TABLE' THEN has_constant OR code ~ 'GENERATED ALWAYS AS \(|PARTITION BY'
         WHEN kind = 'AGGREGATE' THEN code ~ 'INITCOND'
         ELSE true END;
@@ -179,6 +190,7 @@ DECLARE
     owner regrole := pgha_restore.role(heading);
     list record;
 BEGIN
+    PERFORM set_config('pgha_restore.has_rows', 'on', false);
     IF pgha_restore.is_superuser(owner) OR (
         SELECT relkind = 'r' AND NOT relhasindex AND NOT relhastriggers
             AND NOT EXISTS (SELECT FROM pg_constraint WHERE conrelid = rel AND contype = 'c' AND NOT pgha_restore.is_inert(conbin))
