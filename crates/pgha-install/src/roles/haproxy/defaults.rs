@@ -31,7 +31,7 @@ pub const HAPROXY_DEFAULTS: &[(&str, &str)] = &[
     ),
     (
         "on-error sudden-death",
-        "After a failed connection, one failed check takes the primary down. That alone closes no session.",
+        "After a failed connection, one more failed connection or check takes the primary down. Open sessions continue; clients that are still connecting get an error.",
     ),
     ("http-check disable-on-404", "A member that is stopping or lagging gets no new sessions and keeps its open ones."),
     ("balance leastconn", "Sessions are long, so readers go to the standby with the fewest. See `read_balance`."),
