@@ -120,20 +120,30 @@ impl<'a> Source<'a> {
 /// An analyzed statement, during the hook that it is passed to.
 #[derive(Clone, Copy)]
 #[repr(transparent)]
-pub(crate) struct Query(*const [c_int; 2]);
+pub(crate) struct Query(*mut Opaque);
 
 impl Query {
-    pub(crate) fn is_utility(self) -> bool {
-        const UTILITY: c_int = 6;
-        // SAFETY: it begins with its node tag and its command type.
-        unsafe { (*self.0)[1] >= UTILITY }
+    /// Reads the part that can have parameters, in the format of `pg_node_tree`, whose field names are the same in all versions,
+    /// unlike the structures. Most utility statements have no such part.
+    pub(crate) fn with_tree<T>(self, read: impl FnOnce(&[u8]) -> T) -> Option<T> {
+        // SAFETY: its fifth word is `utilityStmt`, and the third of a `CallStmt` is `funcexpr`. The string lasts as long as the node.
+        unsafe {
+            let utility = *self.0.add(4);
+            let node: Opaque = if utility.is_null() {
+                self.0.cast()
+            } else if command_tag(utility) == c"CALL" {
+                *utility.cast::<Opaque>().add(2)
+            } else {
+                UtilityContainsQuery(utility)
+            };
+            if node.is_null() { None } else { Some(read(CStr::from_ptr(nodeToString(node)).to_bytes())) }
+        }
     }
+}
 
-    /// Reads it in the format of `pg_node_tree`, whose field names are the same in all versions, unlike the structures.
-    pub(crate) fn with_tree<T>(self, read: impl FnOnce(&[u8]) -> T) -> T {
-        // SAFETY: it is a node, and the string lasts as long as it does.
-        read(unsafe { CStr::from_ptr(nodeToString(self)) }.to_bytes())
-    }
+fn command_tag(statement: Opaque) -> &'static CStr {
+    // SAFETY: the callers pass a node, and the names of tags are constant strings.
+    unsafe { CStr::from_ptr(GetCommandTagName(CreateCommandTag(statement))) }
 }
 
 /// `pg_enc`.
@@ -423,7 +433,8 @@ unsafe extern "C" {
     fn DropPreparedStatement(name: *const c_char, must_exist: bool);
     fn FetchPreparedStatement(name: *const u8, must_exist: bool) -> Option<&'static Prepared>;
     fn pg_client_to_server(text: *const c_char, length: c_int) -> *const c_char;
-    fn nodeToString(node: Query) -> *const c_char;
+    fn nodeToString(node: Opaque) -> *const c_char;
+    fn UtilityContainsQuery(statement: Opaque) -> Opaque;
     fn copyObjectImpl(node: Opaque) -> Opaque;
     fn parse_analyze_varparams(_: Opaque, _: *const c_char, _: &mut *mut u32, _: &mut c_int, _: Opaque) -> Opaque;
     fn setup_parse_fixed_parameters(parser: Opaque, types: *const u32, count: c_int);
@@ -639,8 +650,7 @@ extern "C" fn on_utility<H: Hooks>(
 ) {
     const TOP_LEVEL: c_int = 0;
     const SUBCOMMAND: c_int = 3;
-    // SAFETY: the statement is a node, and the names of tags are constant strings.
-    let tag = unsafe { CStr::from_ptr(GetCommandTagName(CreateCommandTag(statement))) };
+    let tag = command_tag(statement);
     if context != SUBCOMMAND && !text.is_null() && !creating_extension.load(Relaxed) {
         H::utility(Statement { tag, is_nested: context != TOP_LEVEL, text: text.cast_const().cast() });
     }

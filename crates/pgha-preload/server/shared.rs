@@ -67,7 +67,7 @@ fn find(source: Source<'_>) -> Option<Parsed> {
 }
 
 /// A parameter whose type no longer fits gets a cast, or another operator.
-fn casts(query: Query) -> Digest {
+fn casts(query: Query) -> Option<Digest> {
     query.with_tree(|tree| {
         const FIELDS: [&[u8]; 4] = [b"opno ", b"opnos ", b"funcresulttype ", b"coerceformat "];
         Digest::of(tree.split(|byte| *byte == b':').filter(|field| FIELDS.iter().any(|name| field.starts_with(name))))
@@ -77,12 +77,12 @@ fn casts(query: Query) -> Digest {
 /// PostgreSQL has analyzed a statement, for the first time or again.
 pub(crate) fn analyzed(source: Source<'_>, query: Query) {
     if let Some(before) = find(source).and_then(|parsed| parsed.casts) {
-        if casts(query) != before {
+        if casts(query) != Some(before) {
             postgres::fail_statement(postgres::OTHER_PARAMETER_TYPE);
         }
     } else if source.is_current() {
-        let is_unguarded = postgres::converts_text() && source.text().contains(&b'$') && !query.is_utility();
-        CASTS.store(if is_unguarded { casts(query).0 } else { 0 }, Relaxed);
+        let is_unguarded = postgres::converts_text() && source.text().contains(&b'$');
+        CASTS.store(if is_unguarded { casts(query).map_or(0, |it| it.0) } else { 0 }, Relaxed);
     }
 }
 

@@ -257,18 +257,28 @@ async fn a_shared_statement_fails_if_its_text_or_types_would_be_read_differently
     // PostgreSQL converts these texts, which hides the declared types.
     let owner = world.member(&primary).connect().await.unwrap();
     owner.batch_execute("CREATE TABLE sizes (size real, name varchar(9)); GRANT ALL ON sizes TO app").await.unwrap();
+    let retype = async |size: &str| {
+        let script = format!(
+            "ALTER TABLE sizes ALTER size TYPE {size}; DROP PROCEDURE IF EXISTS store; \
+             CREATE PROCEDURE store({size}, text) LANGUAGE sql AS 'INSERT INTO sizes VALUES ($1, $2)'; \
+             GRANT EXECUTE ON PROCEDURE store TO app"
+        );
+        owner.batch_execute(&script).await.unwrap();
+    };
     for statement in [
+        "CALL store($1, $2)",
+        "EXPLAIN ANALYZE INSERT INTO sizes VALUES ($1, $2)",
         "INSERT INTO sizes VALUES ($1, $2)",
         "INSERT INTO sizes SELECT $1, $2",
         "UPDATE sizes SET name = coalesce(name, $2) WHERE size = $1",
         "DELETE FROM sizes WHERE (size, name) > ($1, $2)",
     ] {
-        owner.batch_execute("ALTER TABLE sizes ALTER size TYPE real").await.unwrap();
+        retype("real").await;
         let first = client("client_encoding = LATIN1").await;
         for _ in 0..2 {
             first.execute(statement, &[&0.1_f32, &"a"]).await.unwrap();
         }
-        owner.batch_execute("ALTER TABLE sizes ALTER size TYPE double precision").await.unwrap();
+        retype("double precision").await;
         let error = first.execute(statement, &[&0.1_f32, &"a"]).await.unwrap_err();
         assert_eq!(error.code(), Some(&SqlState::FEATURE_NOT_SUPPORTED), "{statement}: {error:?}");
         let last = client("client_encoding = LATIN1").await;
