@@ -150,7 +150,7 @@ impl Balancer {
             "auth_function": "(SELECT usename, passwd FROM pg_shadow) AS roles (username, verifier) WHERE username = ",
             "console_user": Pooler::CONSOLE_USER, "hba_file": "hba.conf", "users_file": format!("{name}.users"),
             "certificate": "host.pem", "authority": "ca.pem", "client_tls": "allow", "verifies_server": false,
-            "auth_condition": "", "is_fixed": false, "session_pooling": false, "reset": reset,
+            "auth_condition": "", "exclusions": 0, "is_fixed": false, "session_pooling": false, "reset": reset,
             "max_client_conn": 100, "pool_size": 6, "size_entry": Pooler::SIZE_ENTRY, "session_databases": [],
             "server_lifetime": Pooler::WRITE_LIFETIME.as_secs(), "server_connect_timeout": 70,
             "timeouts": {"queue_wait": 120, "client_keepalives": {"idle": 60, "interval": 10, "count": 6}},

@@ -42,6 +42,7 @@ struct Values<'a> {
     auth_connections: u32,
     auth_function: &'a str,
     auth_condition: String,
+    exclusions: u32,
     is_fixed: bool,
     session_pooling: bool,
     /// The end of each entry of `[databases]` with transaction pooling.
@@ -92,6 +93,7 @@ pub(super) fn render(
         auth_connections: AUTH_CONNECTIONS,
         auth_function: FUNCTION,
         auth_condition: pooling.condition(),
+        exclusions: pooling.exclusions(cluster, context.facts, all),
         is_fixed: pooling.is_fixed,
         session_pooling,
         reset: reset.as_deref().unwrap_or_default(),

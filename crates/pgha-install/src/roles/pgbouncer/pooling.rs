@@ -21,6 +21,8 @@ use crate::roles::postgres::restarts::settings_awaiting_restart;
 pub(super) const CVE: &str = "CVE-2026-145683";
 /// The comment in the `.ini` file of a process that has the fix.
 const FIXED: &str = "; This build has the fix for CVE-2026-145683.";
+/// The comment in that file before the number of [`Pooling::exclusions`].
+const EXCLUSIONS: &str = "; Restarts that have disconnected excluded roles: ";
 /// How to get transaction pooling for several roles.
 pub(super) const REMEDY: &str = "list one role in pooler.roles and let the others use HAProxy's ports, set \
                                  pooler.roles_trust_each_other, or install PgBouncer 1.26.2 or later";
@@ -72,6 +74,23 @@ impl Pooling {
             && restarts_postgres(blueprint, all)
     }
 
+    /// The existing roles that the installed pooler admits, and this one does not.
+    fn excluded(&self, cluster: &Cluster, facts: &Facts, all: &BTreeMap<String, Facts>) -> BTreeSet<String> {
+        let before = installed(facts).and_then(|text| text.lines().find_map(|line| line.split_once("($1)")));
+        let (Some((_, before)), Some(roles)) = (before, &self.roles) else { return BTreeSet::new() };
+        let was_admitted = |role: &String| before.is_empty() || before.contains(&literal(role));
+        let existing = existing_roles(cluster, all).unwrap_or_default();
+        existing.into_iter().filter(|role| was_admitted(role) && !roles.contains(role)).collect()
+    }
+
+    /// How many runs have excluded a role, including this one. Each needs a restart, because a reload keeps that role's clients.
+    /// The file has the number, so that the restart remains due after an interrupted run.
+    pub(super) fn exclusions(&self, cluster: &Cluster, facts: &Facts, all: &BTreeMap<String, Facts>) -> u32 {
+        let number = |line: &str| line.strip_prefix(EXCLUSIONS)?.parse::<u32>().ok();
+        let before = installed(facts).and_then(|text| text.lines().find_map(number));
+        before.unwrap_or(0) + u32::from(!self.excluded(cluster, facts, all).is_empty())
+    }
+
     /// What changes for the clients of an installed pooler.
     pub(super) fn disturbance(
         &self,
@@ -79,9 +98,8 @@ impl Pooling {
         facts: &Facts,
         all: &BTreeMap<String, Facts>,
     ) -> Option<String> {
-        let is_new_list = !installed(facts)?.contains(&self.condition());
         let existing = existing_roles(cluster, all).unwrap_or_default();
-        let lost = self.roles.as_ref().filter(|_| is_new_list).map(|roles| list(existing.difference(roles)));
+        let lost = Some(list(&self.excluded(cluster, facts, all)));
         let lost = lost.filter(|it| !it.is_empty()).map(|it| format!("{it} can no longer log in on the pooled ports"));
         let mode = self.ends_transaction_pooling(facts).then(|| {
             let roles = self.roles.clone().unwrap_or_else(|| &existing | &declared_roles(cluster));
@@ -174,8 +192,12 @@ fn condition(roles: &BTreeSet<String>) -> String {
     format!(" WHERE username IN ({})", literals(roles))
 }
 
-/// Every unusual byte is escaped, so that a name stays text in the `.ini` file and in SQL.
 pub(super) fn literals(roles: &BTreeSet<String>) -> String {
+    roles.iter().map(String::as_str).map(literal).collect::<Vec<_>>().join(", ")
+}
+
+/// Every unusual byte is escaped, so that a name stays text in the `.ini` file and in SQL.
+fn literal(role: &str) -> String {
     let escaped = |byte: u8| {
         if byte.is_ascii_alphanumeric() || byte == b'_' {
             char::from(byte).to_string()
@@ -183,8 +205,7 @@ pub(super) fn literals(roles: &BTreeSet<String>) -> String {
             format!("\\x{byte:02x}")
         }
     };
-    let literal = |role: &String| format!("E'{}'", role.bytes().map(escaped).collect::<String>());
-    roles.iter().map(literal).collect::<Vec<_>>().join(", ")
+    format!("E'{}'", role.bytes().map(escaped).collect::<String>())
 }
 
 pub(super) fn list<'a>(roles: impl IntoIterator<Item = &'a String>) -> String {

@@ -54,6 +54,7 @@ pub(super) fn add(context: &HostContext<'_>, pooler: &Pooler, steps: &mut StepBu
     steps.file(reload.owned(0o755, "root", "root"));
     steps.file(File::public(UNIT_FILE, SERVICE.render_for(context.host.platform())?));
     let disturbance = pooling.disturbance(context.cluster, context.facts, context.all);
+    let exclusions = pooling.exclusions(context.cluster, context.facts, context.all);
     for (instance, (process, name)) in Instance::ALL.into_iter().flat_map(|it| repeat(it).zip(it.processes(pooler))) {
         let path = instance.config_file_of(process);
         let text = config::render(context, pooler, instance, process)?;
@@ -66,11 +67,14 @@ pub(super) fn add(context: &HostContext<'_>, pooler: &Pooler, steps: &mut StepBu
         let families = if context.listens_on_ipv6() { "-ipv6" } else { "" };
         let shared = if pooler.processes > 1 { "-shared" } else { "" };
         let fixed = format!("{}-{}{families}{shared}", instance.port(pooler), tracked.as_deref().unwrap_or("1.18"));
-        let unit = Unit::new(name)
+        let mut unit = Unit::new(name)
             .restart_on([UNIT_FILE])
             .restart_on_part(format!("{path} (port and version)"), fixed)
             .reload_on([path.as_str(), HBA_FILE, USERS_FILE, CERTIFICATE_FILE, CA_FILE])
             .restart_impact(format!("a restart of {name} closes the connections of its clients"));
+        if exclusions > 0 {
+            unit = unit.restart_on_part(format!("{path} (excluded roles)"), exclusions.to_string());
+        }
         steps.add(Phase::Services, unit);
     }
     Ok(())

@@ -518,6 +518,31 @@ fn no_role_and_no_connected_client_loses_the_pooler_unasked() {
     }
 }
 
+#[test]
+fn a_pooler_restarts_once_for_each_exclusion_of_a_role() {
+    let (roles, open) = (["app", "api", "by_hand"], "[pooler]\nroles_trust_each_other = true");
+    let mut all = running(open, &without_backport(DEBIAN_13), &roles);
+    for (list, expected) in [
+        ("'app', 'api', 'by_hand'", None),
+        ("'app', 'api'", Some("1")),
+        ("'app', 'api'", Some("1")),
+        ("'app'", Some("2")),
+        ("'app', 'api'", Some("2")),
+    ] {
+        let keys = format!("{open}\nroles = [{list}]");
+        let blueprint = blueprint(&keys);
+        let steps = blueprint.steps(&blueprint.cluster.hosts[1], &all).unwrap();
+        let mut changes = steps.iter().filter_map(|step| step.resource.diff(&Facts::default(), &Preceding::default()));
+        let inputs = changes.find_map(|change| match change.operation {
+            Operation::RunUnit { unit, inputs, .. } if unit == WRITE_UNIT => Some(inputs),
+            _ => None,
+        });
+        let part = inputs.unwrap().remove(&format!("{} (excluded roles)", Instance::Write.config_file()));
+        assert_eq!(part.as_deref(), expected, "{list}");
+        all = running(&keys, &all, &roles);
+    }
+}
+
 /// The role with which both processes of lb1 look up passwords.
 fn auth_user(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> String {
     let files = files_with(blueprint, 1, all);
