@@ -109,6 +109,8 @@ pub struct Decoder {
     /// `pgha/site` as last read: its loss must not promote a standby cluster.
     last_site: Arc<Option<SiteRecord>>,
     origin: DataOrigin,
+    /// The logical slots that `status` last listed: its loss must not let a new primary create them again.
+    last_slots: BTreeSet<SlotName>,
 }
 
 impl Decoder {
@@ -130,6 +132,25 @@ impl Decoder {
     /// Sets what stands in for a missing `pgha/site`: the record that an earlier process has stored, or else the declared origin.
     pub fn remember_site(&mut self, origin: DataOrigin, known: Option<SiteRecord>) {
         (self.origin, self.last_site) = (origin, Arc::new(known));
+    }
+
+    /// Sets the logical slots that an earlier process has seen in `status`.
+    pub fn remember_slots(&mut self, slots: BTreeSet<SlotName>) {
+        self.last_slots = slots;
+    }
+
+    /// Only a primary's renewal, which has a timeline, can remove a slot from the list.
+    fn status(&mut self, garbage: &mut Vec<String>, stored: Option<&Stored>) -> Document<Status> {
+        let mut status = self.status.document(garbage, stored, Status::parse);
+        if status.timeline.is_none() {
+            for slot in &self.last_slots {
+                if !status.logical_slots.contains_key(slot) {
+                    status.undeclared_slots.entry(slot.clone()).or_default();
+                }
+            }
+        }
+        self.last_slots = status.recorded_slots().into_keys().cloned().collect();
+        status
     }
 
     fn site(
@@ -209,7 +230,7 @@ impl Decoder {
             system_id,
             members,
             config,
-            status: self.status.document(&mut garbage, stored(Znode::Status), Status::parse),
+            status: self.status(&mut garbage, stored(Znode::Status)),
             sync: self.sync.document(&mut garbage, stored(Znode::Sync), SyncRecord::parse),
             failsafe: self.failsafe.document(&mut garbage, stored(Znode::Failsafe), FailsafeRecord::parse),
             refusal: self.refusal.document(&mut garbage, stored(Znode::Failover), |bytes| Ok(Refusal::parse(bytes))),
@@ -418,6 +439,23 @@ mod tests {
         assert_eq!(cluster.permanent_member_slots().map(SlotName::as_str).collect::<Vec<_>>(), ["db3", "db_2"]);
         let ignored = documents.ignored_slots(documents.config.as_ref().unwrap());
         assert_eq!(ignored.iter().map(|ignored| ignored.key.as_str()).collect::<Vec<_>>(), ["slots.db4"]);
+    }
+
+    #[test]
+    fn logical_slots_stay_listed_until_a_primary_omits_them() {
+        let mut decoder = Decoder::default();
+        let mut listed = |status: Option<&str>| {
+            let znodes = snapshot(status.map(|status| (Znode::Status, status.as_bytes())));
+            let (cluster, _) = decoder.decode(&znodes, &name("db1"));
+            cluster.status.recorded_slots().into_keys().map(SlotName::as_str).collect::<Vec<_>>().join(" ")
+        };
+        let renewal = r#"{"pgha_timeline": 1, "pgha_logical_slots": {"cdc": 1}, "pgha_undeclared_slots": {"own": 2}}"#;
+        // A new leader and `record-slots` create the last two.
+        for status in [Some(renewal), None, Some("{"), Some("{}"), Some(r#"{"pgha_logical_slots": {"cdc": null}}"#)] {
+            assert_eq!(listed(status), "cdc own", "{status:?}");
+        }
+        assert_eq!(listed(Some(r#"{"pgha_timeline": 2, "pgha_logical_slots": {"cdc": 1}}"#)), "cdc");
+        assert_eq!(listed(None), "cdc");
     }
 
     /// No znode content makes the agent fail.

@@ -293,6 +293,7 @@ fn read(znodes: &Snapshot, recorded: &Cluster, settings: &Settings) -> (Cluster,
         decoder.learn_system_id(system_id);
     }
     decoder.remember_site(DataOrigin::default(), Option::clone(&recorded.site));
+    decoder.remember_slots(recorded.status.recorded_slots().into_keys().cloned().collect());
     decoder.decode(znodes, &settings.me)
 }
 

@@ -13,6 +13,7 @@ use crate::world::{self, World};
 
 const KIND: &str = "SELECT coalesce(min(slot_type), 'none') FROM pg_replication_slots WHERE slot_name = 'own'";
 const CONFIRMED: &str = "SELECT confirmed_flush_lsn::text FROM pg_replication_slots WHERE slot_name = 'own'";
+const CREATE: &str = "SELECT slot_name::text FROM pg_create_logical_replication_slot('own', 'test_decoding')";
 const DROP: &str = "SELECT pg_drop_replication_slot('own')::text";
 
 async fn logical_members(names: &[&str]) -> World {
@@ -137,8 +138,7 @@ async fn a_consumer_that_creates_a_missing_slot_fails_until_an_operator_drops_th
     if !world::is_possible() {
         return;
     }
-    let mut world =
-        fail_over_without_a_copy("SELECT pg_create_logical_replication_slot('own', 'test_decoding')::text").await;
+    let mut world = fail_over_without_a_copy(CREATE).await;
     assert!(await_finding(&mut world, "two", "logical_slot_lost").await.contains("own"));
 
     // The next primary has a placeholder too.
@@ -182,6 +182,28 @@ async fn a_slot_that_its_consumer_has_just_created_is_not_created_again() {
     assert_eq!(consume(&mut world, "one").await, Ok(0));
     world.member("one").power_off();
     world.member("two").thaw_agent();
+    assert_eq!(world.await_primary(&["one"], SOON).await, "two");
+    meets_placeholder(&mut world, "two").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lost_slot_is_not_created_again_if_status_is_lost_too() {
+    if !world::is_possible() {
+        return;
+    }
+    let mut world = logical_members(&["one", "two"]).await;
+    world.configure("one", json!({"pause": true})).await;
+    world.await_reason("two", "paused", SOON).await;
+    assert_eq!(ask(&mut world, "one", CREATE).await, "own");
+    let known = world.member("two").dir.join("state/cluster.json");
+    wait_while!(!std::fs::read_to_string(&known).unwrap().contains("\"own\""), SOON, "{}", world.logs());
+    world.member("one").power_off();
+    world.member("two").kill_agent();
+    let zookeeper = zookeeper_client::Client::connect(&world.zookeeper_address()).await.unwrap();
+    zookeeper.delete("/service/test/status", None).await.unwrap();
+    world.member("two").start();
+    world.await_reason("two", "paused", SOON).await;
+    world.configure("two", json!({"pause": false})).await;
     assert_eq!(world.await_primary(&["one"], SOON).await, "two");
     meets_placeholder(&mut world, "two").await;
 }

@@ -19,7 +19,7 @@ pub struct Consumer {
     pub has: Vec<Position>,
     /// Where its slot was first created, where an operator recreated it, and what it gave up then: it expects no changes from before.
     pub made: Vec<Position>,
-    /// A primary has published the slot's position, and `status` has not been deleted or damaged since.
+    /// A primary has published the slot's position, and no restore or upgrade has replaced `status` since.
     pub published: bool,
     /// It had not when an agent last ordered the slot's creation.
     pub ordered_as_new: bool,

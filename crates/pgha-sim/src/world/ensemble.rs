@@ -206,9 +206,9 @@ impl World {
         self.vacant_since = tree.leader.is_none().then_some(since);
         self.zk.committed = tree.clone();
         let status = &tree.cluster.status;
+        let is_replaced = status.timeline.is_none() && status.optime.0 != 0;
         for consumer in &mut self.consumers {
-            consumer.published =
-                status.timeline.is_some() && (consumer.published || status.slots.contains_key(&consumer.slot));
+            consumer.published = !is_replaced && (consumer.published || status.slots.contains_key(&consumer.slot));
         }
         let Some(leader) = self.zk.leader else { return };
         let term = self.zk.term;

@@ -1,10 +1,10 @@
-//! The cluster's members and last leader, which each member stores in case ZooKeeper loses its data.
+//! The cluster's members, last leader and logical slots, which each member stores in case ZooKeeper loses its data.
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::types::name::{Epoch, NodeName, SystemId};
+use crate::types::name::{Epoch, NodeName, SlotName, SystemId};
 use crate::wire::Initialize;
 use crate::{observation::Cluster, wire::SiteRecord};
 
@@ -26,6 +26,9 @@ pub struct KnownCluster {
     /// Its mode, if it has had another site.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub site: Option<SiteRecord>,
+    /// The logical slots that have existed.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub logical_slots: BTreeSet<SlotName>,
 }
 
 impl KnownCluster {
@@ -38,6 +41,10 @@ impl KnownCluster {
     pub(in crate::decide) fn learn(known: &mut Option<Self>, cluster: &Cluster) {
         if let Some(known) = known.as_mut().filter(|known| cluster.site.is_some() && known.site != *cluster.site) {
             known.site.clone_from(&cluster.site);
+        }
+        let logical_slots = || cluster.status.recorded_slots().into_keys().cloned().collect::<BTreeSet<_>>();
+        if let Some(known) = known {
+            known.logical_slots = logical_slots();
         }
         let (Some(_), leader @ Some(_)) = (cluster.epoch.version, &cluster.epoch.leader) else { return };
         let epoch = cluster.epoch.epoch;
@@ -64,6 +71,7 @@ impl KnownCluster {
                 epoch,
                 leader: leader.clone(),
                 site: Option::clone(&cluster.site),
+                logical_slots: logical_slots(),
             });
         }
     }
