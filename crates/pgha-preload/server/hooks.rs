@@ -1,7 +1,9 @@
 //! Connects PostgreSQL's hooks to the modules that handle them.
 
+use std::ffi::CStr;
+
 use crate::postgres::{self, Hooks, Signal, Statement, TransactionEvent, Worker};
-use crate::{commit, ddl, environment, network, new_database, output, phase, pooled, replication, workers};
+use crate::{commit, ddl, environment, network, new_database, output, phase, pooled, replication, slot, workers};
 
 pub(crate) struct Library;
 
@@ -46,6 +48,10 @@ impl Hooks for Library {
 
     fn decodes() {
         output::decodes();
+    }
+
+    fn creates_slot(name: &CStr) {
+        slot::note_creation(name);
     }
 
     fn message(kind: u8, body: &[u8]) -> bool {

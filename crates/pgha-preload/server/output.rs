@@ -77,6 +77,7 @@ fn admits(wait: impl FnOnce() -> Result<(), Terminated>) -> bool {
 }
 
 fn await_answer() -> Result<(), Terminated> {
+    slot::await_created()?;
     // The snapshot of a new slot shows commits that are only in the WAL. A walsender must write none: it outlives the shutdown checkpoint.
     let is_walsender = postgres::is_walsender();
     if DECODES.load(Relaxed) || is_walsender && !client::is_exempt() {

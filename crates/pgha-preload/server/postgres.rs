@@ -40,6 +40,8 @@ pub(crate) trait Hooks {
     fn database_created(database: u32);
     /// A statement calls a function for logical decoding.
     fn decodes();
+    /// A statement is creating a logical slot that is not temporary. It can still fail.
+    fn creates_slot(name: &CStr);
     /// A message for the client is about to be buffered.
     fn message(kind: u8, body: &[u8]) -> bool;
     /// The buffer is about to be sent.
@@ -604,7 +606,7 @@ extern "C" fn start<H: Hooks>() {
         });
         ClientAuthentication_hook = Some(on_authentication::<H>);
         ProcessUtility_hook = Some(on_utility::<H>);
-        emit_log_hook = Some(on_log);
+        emit_log_hook = Some(on_log::<H>);
     }
     RegisterXactCallback(on_transaction::<H>, null_mut());
     CacheRegisterSyscacheCallback(0, on_cache_reset::<H>, 0);
@@ -705,9 +707,13 @@ extern "C" fn on_authentication<H: Hooks>(port: Opaque, status: c_int) {
 
 /// While the statements of errors are not logged, neither are the values in them; near a password they never are. The client gets
 /// the same report afterwards, so an abridged one takes its place for the log only.
-extern "C" fn on_log(report: *mut Report) {
+extern "C" fn on_log<H: Hooks>(report: *mut Report) {
     const LOG: c_int = 15;
     const FATAL: c_int = 22;
+    // The creation of a slot calls no other hook, but logs its consistent point.
+    if let Some(name) = logical_slot(Persistency::Ephemeral).filter(|_| !is_walsender()) {
+        H::creates_slot(name);
+    }
     // SAFETY: it is the report that PostgreSQL is emitting.
     let whole = unsafe { *report };
     // SAFETY: its texts are null or strings, which outlive this call.
@@ -1341,12 +1347,20 @@ pub(crate) fn decoding_position() -> Lsn {
     unsafe { MyWalSnd.load(Relaxed).as_ref() }.map_or(Lsn(u64::MAX), |sender| sender.sent)
 }
 
-/// The name of the slot that this process holds, if that is logical and neither temporary nor still being created.
-pub(crate) fn persistent_logical_slot() -> Option<&'static CStr> {
+/// `ReplicationSlotPersistency`, without temporary slots.
+#[derive(Clone, Copy)]
+pub(crate) enum Persistency {
+    Persistent,
+    /// It is still being created.
+    Ephemeral,
+}
+
+/// The name of the slot that this process holds, if that is logical and has this persistency.
+pub(crate) fn logical_slot(persistency: Persistency) -> Option<&'static CStr> {
     let slot = MyReplicationSlot.load(Relaxed);
     // SAFETY: it is null or points into shared memory, and only the holder of a slot changes these fields. The name is terminated.
     unsafe {
-        let is_wanted = !slot.is_null() && (*slot).database != 0 && (*slot).persistency == 0;
+        let is_wanted = !slot.is_null() && (*slot).database != 0 && (*slot).persistency == persistency as c_int;
         is_wanted.then(|| CStr::from_ptr((&raw const (*slot).name).cast()))
     }
 }

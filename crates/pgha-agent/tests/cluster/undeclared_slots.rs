@@ -207,3 +207,22 @@ async fn a_lost_slot_is_not_created_again_if_status_is_lost_too() {
     assert_eq!(world.await_primary(&["one"], SOON).await, "two");
     meets_placeholder(&mut world, "two").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unread_slot_that_sql_has_just_created_is_not_created_again() {
+    if !world::is_possible() {
+        return;
+    }
+    let mut world = logical_members(&["one", "two"]).await;
+    // These slots are never listed, so their answers must not wait for that.
+    let client = world.member("one").connect().await.unwrap();
+    client.batch_execute("SELECT pg_create_logical_replication_slot('own', 'no_such_plugin')").await.unwrap_err();
+    client.batch_execute(&format!("{CREATE}; {DROP}")).await.unwrap();
+
+    world.member("two").freeze_agent();
+    assert_eq!(ask(&mut world, "one", &CREATE.replace("'own'", "'unread'")).await, "unread");
+    world.member("one").power_off();
+    world.member("two").thaw_agent();
+    assert_eq!(world.await_primary(&["one"], SOON).await, "two");
+    assert_eq!(ask(&mut world, "two", &KIND.replace("'own'", "'unread'")).await, "physical", "{}", world.logs());
+}
