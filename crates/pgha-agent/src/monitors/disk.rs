@@ -1,6 +1,7 @@
-//! Checks that the disk of the data directory accepts writes, and measures its free space. It runs on a thread of its
-//! own, which may hang with the disk.
+//! Checks that the disk of the data directory accepts writes, and measures the free space of all disks with data. Each
+//! runs on a thread of its own, which may hang with a disk.
 
+use std::collections::BTreeSet;
 use std::fs::OpenOptions;
 use std::io::{self, Write as _};
 use std::os::unix::fs::MetadataExt as _;
@@ -15,6 +16,7 @@ use pgha_core::types::time::{Instant, Millis};
 use pgha_host::clock;
 use pgha_host::threads;
 use pgha_postgres::archive::backup_lock;
+use pgha_postgres::datadir::external::tablespaces;
 
 use crate::state::disk_trend::Space;
 use crate::state::measurements::Measurements;
@@ -50,6 +52,18 @@ impl DiskProbe {
             Some(Archive::Pgbackrest { config, .. }) => backup_lock::path(config),
             Some(Archive::Directory { .. }) | None => None,
         };
+        let measured = data_dir.clone();
+        // A tablespace that hangs must neither count as a hung data disk nor stop the probe.
+        threads::spawn("space", move || {
+            loop {
+                // A repository on this host may share the file system.
+                let is_backing_up = lock.as_deref().is_some_and(backup_lock::is_held);
+                for (volume, space) in disk_space(&measured) {
+                    measurements.record_space(&volume, space, is_backing_up);
+                }
+                std::thread::sleep(NORMAL_INTERVAL);
+            }
+        })?;
         threads::spawn("disk", move || {
             let set = |pending, found: Option<Disk>| {
                 let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
@@ -61,11 +75,6 @@ impl DiskProbe {
                 set(Some(clock::now()), None);
                 let found = look(&data_dir);
                 let watched: Vec<PathBuf> = places(&data_dir).collect();
-                // A repository on this host may share the file system.
-                let is_backing_up = lock.as_deref().is_some_and(backup_lock::is_held);
-                for (volume, space) in disk_space(&data_dir) {
-                    measurements.record_space(volume, space, is_backing_up);
-                }
                 // One failure is none: a query that fills the disk with temporary files fails, and they are gone.
                 set(None, Some(if found == last { found } else { Disk::Sound }));
                 last = found;
@@ -113,8 +122,14 @@ fn has_room(places: &[PathBuf]) -> bool {
     places.iter().all(|dir| space(dir).is_none_or(|space| space.available >= CONTENT.len() as u64))
 }
 
-fn disk_space(data_dir: &Path) -> Vec<(&'static str, Space)> {
-    ["data", "wal"].into_iter().zip(places(data_dir)).filter_map(|(volume, dir)| Some((volume, space(&dir)?))).collect()
+/// Any other file system with tablespaces is named after the directory of the first.
+fn disk_space(data_dir: &Path) -> Vec<(String, Space)> {
+    let device = |dir: &Path| dir.metadata().ok().map(|it| it.dev());
+    let mut devices: BTreeSet<_> = places(data_dir).map(|dir| device(&dir)).collect();
+    let own = ["data", "wal"].map(str::to_owned).into_iter().zip(places(data_dir));
+    let others = tablespaces::of(data_dir).unwrap_or_default().into_iter().filter(|dir| devices.insert(device(dir)));
+    let volumes = own.chain(others.map(|dir| (dir.display().to_string(), dir)));
+    volumes.filter_map(|(volume, dir)| Some((volume, space(&dir)?))).collect()
 }
 
 fn space(dir: &Path) -> Option<Space> {
@@ -171,16 +186,34 @@ mod tests {
         assert_eq!(look(&dir.path().join("gone")), Disk::Sound);
     }
 
+    fn volumes(data_dir: &Path) -> Vec<String> {
+        disk_space(data_dir).into_iter().map(|(volume, _)| volume).collect()
+    }
+
+    #[test]
+    fn each_file_system_with_tablespaces_is_measured_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let (data, missing) = (dir.path().join("data"), dir.path().join("missing"));
+        std::fs::create_dir_all(data.join("pg_tblspc")).unwrap();
+        let targets = [dir.path(), missing.as_path(), Path::new("/proc"), Path::new("/proc/self")];
+        for (oid, target) in targets.into_iter().enumerate() {
+            std::os::unix::fs::symlink(target, data.join(format!("pg_tblspc/{oid}"))).unwrap();
+        }
+        assert_eq!(volumes(&data), ["data", "/proc"]);
+        assert_eq!(disk_space(&data)[1].1, Space { size: 0, available: 0 });
+    }
+
     #[test]
     fn pg_wal_is_measured_only_outside_the_data_directory() {
         let dir = tempfile::tempdir().unwrap();
         let data = dir.path().join("data");
         assert_eq!(disk_space(&data), []);
         std::fs::create_dir_all(data.join("pg_wal")).unwrap();
-        assert!(matches!(disk_space(&data)[..], [("data", space)] if space.size > 0 && space.available <= space.size));
+        assert_eq!(volumes(&data), ["data"]);
+        assert!(disk_space(&data).iter().all(|(_, space)| space.size > 0 && space.available <= space.size));
         std::fs::rename(data.join("pg_wal"), dir.path().join("wal")).unwrap();
         std::os::unix::fs::symlink("../wal", data.join("pg_wal")).unwrap();
-        assert!(matches!(disk_space(&data)[..], [("data", _), ("wal", _)]));
+        assert_eq!(volumes(&data), ["data", "wal"]);
     }
 
     #[test]

@@ -10,7 +10,7 @@ pub(super) fn render(out: &mut Exposition, context: &Context, published: &Status
     let disks = context.measurements.disks();
     out.gauges(
         "pgha_disk_size_bytes",
-        "Size of the file system of the data directory (data), of a separate pg_wal (wal) or, on the primary, of a repository (repo1).",
+        "Size of the file system of the data directory (data), of a separate pg_wal (wal), of a separate tablespace (its path) or, on the primary, of a repository (repo1).",
         "volume",
         disks.iter().map(|disk| (&disk.volume, disk.size_bytes)),
     );

@@ -48,7 +48,7 @@ pub struct WraparoundView {
 /// The space on a file system.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct DiskView {
-    /// `data`, `wal`, or a repository such as `repo1`.
+    /// `data`, `wal`, a tablespace's directory, or a repository such as `repo1`.
     pub volume: String,
     /// Without the blocks that are reserved for root.
     pub size_bytes: u64,
