@@ -12,6 +12,7 @@ pub mod lease_file;
 mod log_writer;
 pub mod parameters;
 pub mod postmaster;
+pub mod priority;
 mod procfs;
 pub mod program;
 pub mod recovery;

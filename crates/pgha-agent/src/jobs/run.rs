@@ -6,7 +6,7 @@ use std::process::{ExitStatus, Stdio};
 
 use nix::libc::{SIGHUP, SIGINT, SIGKILL, SIGTERM};
 use pgha_core::diagnostics::failure::{self, Class, Failure};
-use rustix::process::{Pid, setpriority_process};
+use pgha_host::priority;
 use tokio::process::Command;
 
 use super::error::JobError;
@@ -86,11 +86,8 @@ pub(super) async fn run_with(
         .stderr(Stdio::piped())
         .spawn()
         .map_err(not_run)?;
-    // The agent's high priority is for its lease, and a clone must not compete with that.
-    if let Some(pid) = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?))
-        && let Err(error) = setpriority_process(Some(pid), 0)
-    {
-        tracing::debug!(program = name, %error, "cannot reset the priority");
+    if let Some(id) = child.id() {
+        priority::reset(id);
     }
     let output = child.wait_with_output().await.map_err(not_run)?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();

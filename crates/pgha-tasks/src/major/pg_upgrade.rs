@@ -8,10 +8,9 @@ use std::process::{Output, Stdio};
 use anyhow::{Context as _, ensure};
 use pgha_core::config::Config;
 use pgha_core::postgres::version::PgVersion;
-use pgha_host::files;
+use pgha_host::{files, priority};
 use pgha_postgres::process::environment::Environment;
 use pgha_postgres::system::file::at;
-use rustix::process::{Pid, getpriority_process, setpriority_process};
 use tokio::process::Command;
 
 use super::layout::INSTALL_USER;
@@ -99,13 +98,8 @@ impl Run<'_> {
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
         let child = command.spawn().with_context(|| format!("cannot run {} on {host}", program.display()))?;
         cleanup.has_processes = true;
-        // The agent's priority and its protection from the OOM killer are for its lease.
-        if let Some(pid) = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)) {
-            let _ = getpriority_process(Some(pid)).and_then(|nice| setpriority_process(Some(pid), nice.max(0)));
-            let score = format!("/proc/{}/oom_score_adj", pid.as_raw_nonzero());
-            if fs::read_to_string(&score).is_ok_and(|it| it.starts_with('-')) {
-                let _ = fs::write(score, "0");
-            }
+        if let Some(id) = child.id() {
+            priority::reset(id);
         }
         let output = child.wait_with_output().await?;
         ensure!(
