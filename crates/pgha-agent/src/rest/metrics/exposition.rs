@@ -54,6 +54,7 @@ impl Exposition {
 
     fn samples(&mut self, name: &str, label: &str, samples: impl IntoIterator<Item = (impl Display, impl Display)>) {
         for (key, value) in samples {
+            let key = key.to_string().replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
             let _ = writeln!(self.text, "{name}{{{},{label}=\"{key}\"}} {value}", self.labels);
         }
     }
@@ -64,5 +65,17 @@ impl Exposition {
 
     fn header(&mut self, name: &str, help: &str, kind: &str) {
         let _ = writeln!(self.text, "# HELP {name} {help}\n# TYPE {name} {kind}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_label_value_is_escaped() {
+        let mut out = Exposition { labels: "name=\"db1\"".to_owned(), text: String::new() };
+        out.samples("size", "volume", [("/a\"b\\c\nd", 1)]);
+        assert_eq!(out.into_text().trim_end(), r#"size{name="db1",volume="/a\"b\\c\nd"} 1"#);
     }
 }
