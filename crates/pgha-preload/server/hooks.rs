@@ -3,7 +3,7 @@
 use std::ffi::CStr;
 
 use crate::postgres::{self, Hooks, Signal, Statement, TransactionEvent, Worker};
-use crate::{commit, ddl, environment, network, new_database, output, phase, pooled, replication, slot, workers};
+use crate::{commit, ddl, environment, network, new_database, oids, output, phase, pooled, replication, slot, workers};
 
 pub(crate) struct Library;
 
@@ -40,6 +40,7 @@ impl Hooks for Library {
     fn utility(statement: Statement<'_>) {
         pooled::utility(statement.tag.to_bytes());
         ddl::log(statement);
+        oids::skip();
     }
 
     fn database_created(database: u32) {

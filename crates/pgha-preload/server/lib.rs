@@ -18,6 +18,7 @@ mod hooks;
 mod log;
 mod network;
 mod new_database;
+mod oids;
 mod output;
 mod phase;
 mod pooled;

@@ -17,25 +17,27 @@ pub(crate) enum Phase {
 
 impl Phase {
     pub(crate) fn current() -> Self {
-        let number = postgres::shared_byte().load(SeqCst);
+        let number = postgres::common().phase.load(SeqCst);
         [Self::Recovered, Self::Serving].into_iter().find(|it| *it as u8 == number).unwrap_or(Self::Stopping)
     }
 
     pub(crate) fn enter(self) {
-        postgres::shared_byte().store(self as u8, SeqCst);
+        postgres::common().phase.store(self as u8, SeqCst);
     }
 
     /// Continues with `Serving`, unless a shutdown has begun meanwhile.
     pub(crate) fn leave(self) {
         if Self::current() == self {
-            let _ = postgres::shared_byte().compare_exchange(self as u8, Self::Serving as u8, SeqCst, SeqCst);
+            let _ = postgres::common().phase.compare_exchange(self as u8, Self::Serving as u8, SeqCst, SeqCst);
         }
     }
 }
 
 /// The postmaster works in the data directory.
 pub(crate) fn begin() {
-    if Path::new("standby.signal").exists() { Phase::Serving } else { Phase::Recovered }.enter();
+    let is_standby = Path::new("standby.signal").exists();
+    postgres::common().must_skip_oids.store(is_standby, SeqCst);
+    if is_standby { Phase::Serving } else { Phase::Recovered }.enter();
 }
 
 /// Whether commits wait for a standby, or will as soon as the checkpointer has announced that to the other processes.

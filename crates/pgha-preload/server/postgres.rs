@@ -394,6 +394,7 @@ unsafe extern "C" {
     safe fn ProcessInterrupts();
     safe fn GetCurrentStatementStartTimestamp() -> i64;
     safe fn GetTopTransactionIdIfAny() -> u32;
+    safe fn GetNewObjectId() -> u32;
     safe fn GetFlushRecPtr(timeline: Option<&mut u32>) -> Lsn;
     safe fn GetBackendTypeDesc(kind: c_int) -> *const c_char;
     safe fn GetCommandTagName(tag: c_int) -> *const c_char;
@@ -521,10 +522,17 @@ impl Layout {
     }
 }
 
+/// What all processes of the server share. It begins as zeros.
+pub(crate) struct Common {
+    pub(crate) phase: AtomicU8,
+    pub(crate) must_skip_oids: AtomicBool,
+    pub(crate) skipped_oids: AtomicU32,
+}
+
 /// What the postmaster has set up, and its children inherit.
 struct Server {
     layout: Layout,
-    shared: &'static AtomicU8,
+    common: &'static Common,
     authentication: Option<Authentication>,
     utility: Option<Utility>,
     emit_log: Option<EmitLog>,
@@ -593,13 +601,13 @@ extern "C" fn start<H: Hooks>() {
     let (Some(layout), None) = (version.and_then(Layout::of), SERVER.get()) else { return };
     // SAFETY: a new mapping is zeroed, and this one is never unmapped. The previous hooks are saved before any process can call ours.
     unsafe {
-        let shared = mmap(null_mut(), 1, READ_WRITE, SHARED_ANONYMOUS, -1, 0);
+        let shared = mmap(null_mut(), size_of::<Common>(), READ_WRITE, SHARED_ANONYMOUS, -1, 0);
         if shared as isize == -1 {
             return;
         }
         SERVER.get_or_init(|| Server {
             layout,
-            shared: AtomicU8::from_ptr(shared.cast()),
+            common: &*shared.cast::<Common>(),
             authentication: ClientAuthentication_hook,
             utility: ProcessUtility_hook,
             emit_log: emit_log_hook,
@@ -1292,9 +1300,13 @@ pub(crate) fn is_local_owner() -> bool {
     credentials[1] == geteuid()
 }
 
-/// One byte that all processes of the server share.
-pub(crate) fn shared_byte() -> &'static AtomicU8 {
-    server().shared
+pub(crate) fn common() -> &'static Common {
+    server().common
+}
+
+/// It raises an error during recovery.
+pub(crate) fn consume_oid() {
+    GetNewObjectId();
 }
 
 fn senders() -> &'static Senders {

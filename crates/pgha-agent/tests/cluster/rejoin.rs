@@ -81,6 +81,34 @@ async fn a_rewind_copies_only_the_wal_that_its_recovery_needs() {
     assert!(wal.join(&recycled).exists() && !own.join(&recycled).exists(), "{log}");
 }
 
+/// A crash during `CLUSTER` leaves such a file only if no other process flushes the WAL first, so the test creates the files.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_table_gets_no_rows_from_files_that_the_former_primary_did_not_log() {
+    if !world::is_possible() {
+        return;
+    }
+    let (mut world, first, second) = two_members().await;
+    let create = "CREATE TABLE ghosts AS SELECT gen_random_uuid() AS id FROM generate_series(1, 2000)";
+    world.member(&first).connect().await.unwrap().batch_execute(create).await.unwrap();
+    let data = world.member(&first).dir.join("data");
+    let ghosts = data.join(ask(&mut world, &first, "SELECT pg_relation_filepath('ghosts')").await);
+    world.await_heir(&first, &second, SOON).await;
+    world.member(&first).stop();
+    let control = control::ControlData::read(&postgres_bin(), &data).await.unwrap();
+    let next: u32 = control.field("Latest checkpoint's NextOID").unwrap();
+    for oid in next..next + 32 {
+        let unlogged = ghosts.with_file_name(oid.to_string());
+        fs::copy(&ghosts, &unlogged).unwrap();
+        give_to_postgres(&unlogged);
+    }
+    world.await_primary(&[&first], SOON).await;
+    make_worms(&mut world, &second, 1).await;
+
+    world.member(&first).start();
+    await_rows(&mut world, &[&first], 1).await;
+    assert!(ghosts.with_file_name(next.to_string()).exists(), "the files were removed\n{}", world.logs());
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn large_data_is_cloned_from_the_repository_or_else_from_the_primary() {
     if !world::is_possible() {

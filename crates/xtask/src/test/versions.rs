@@ -38,6 +38,7 @@ const BY_VERSION: &[(u8, &str)] = &[
     (16, "pooler::all_processes"),
     (16, "quarantine::"),
     (16, "readiness::a_backup_that_cannot_be_restored"),
+    (16, "rejoin::a_new_table"),
     (16, "restore::a_copy_ends_before"),
     (16, "server_log::"),
     (16, "settings::postgres_and_the_catalog_agree"),
