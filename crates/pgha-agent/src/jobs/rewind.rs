@@ -12,7 +12,7 @@ use pgha_postgres::config::bounds::Bounds;
 use pgha_postgres::config::upstream::UpstreamServer;
 use pgha_postgres::datadir::control::ControlData;
 use pgha_postgres::datadir::external::{self, tablespaces};
-use pgha_postgres::datadir::{abandoned_wal, control, own_files, wal_end};
+use pgha_postgres::datadir::{abandoned_wal, common_wal, control, own_files, wal_end};
 use pgha_postgres::discarded::save::{TOO_LARGE, save_wal};
 use pgha_postgres::process::supervisor;
 use pgha_postgres::quarantine::divergence::Divergence;
@@ -119,6 +119,7 @@ pub(crate) async fn rewind(
         None => running.await,
     };
     let pg_rewind_took = launched.elapsed();
+    step(|| common_wal::put_back(data_dir)).await.map_err(JobError::file(data_dir))?;
     if ran.is_ok() && all_aside {
         step(|| own_files::drop_sources(data_dir, data_dir)).await.map_err(JobError::file(data_dir))?;
     }
@@ -165,7 +166,7 @@ pub(crate) async fn rewind(
     Ok(())
 }
 
-/// A connection on which `pg_rewind` does not see the source's surplus WAL.
+/// A connection on which `pg_rewind` sees neither the source's surplus WAL, nor the unarchived WAL that this member keeps.
 async fn open_relay(context: &Context, from: &UpstreamServer, divergence: &Divergence) -> anyhow::Result<Relay> {
     let control = ControlData::read(&context.config.postgres.bin_dir, &context.config.postgres.data_dir).await?;
     // Recovery begins at the last checkpoint before the fork point, which is this one or a later one.
@@ -175,5 +176,11 @@ async fn open_relay(context: &Context, from: &UpstreamServer, divergence: &Diver
     // The names of files must not be converted.
     let sql = format!("{}; SET client_encoding = 'SQL_ASCII'", surplus_wal::QUERY);
     let (session, answer) = source::open(context, from, &sql).await.map_err(JobError::from)?;
-    Ok(Relay::listen(&context.config.run_dir, session, surplus_wal::paths(&answer, redo, divergence))?)
+    let mut hidden = surplus_wal::paths(&answer, redo, divergence);
+    for segment in surplus_wal::common_backlog(&answer, redo, divergence) {
+        if step(|| common_wal::set_aside(&context.config.postgres.data_dir, segment)).await {
+            hidden.push(format!("pg_wal/{segment}"));
+        }
+    }
+    Ok(Relay::listen(&context.config.run_dir, session, hidden)?)
 }

@@ -19,7 +19,9 @@ use pgha_postgres::config::application_name;
 use pgha_postgres::config::bounds::Bounds;
 use pgha_postgres::config::restore_gate::Mark;
 use pgha_postgres::config::upstream::UpstreamServer;
-use pgha_postgres::datadir::{abandoned_wal, control, external, own_files, own_timeline, slots, timeline_reservation};
+use pgha_postgres::datadir::{
+    abandoned_wal, common_wal, control, external, own_files, own_timeline, slots, timeline_reservation,
+};
 use pgha_postgres::process::log::{self, Log};
 use pgha_postgres::process::supervisor::{self, PendingStart};
 use pgha_postgres::quarantine::divergence::Divergence;
@@ -86,6 +88,7 @@ pub(crate) async fn start(
     }
     let writing = || JobError::file(data_dir);
     step(|| own_files::put_back(data_dir)).await.map_err(writing())?;
+    step(|| common_wal::discard(data_dir)).await.map_err(writing())?;
     foreign_config::adopt(&context).await?;
     let bounds = match mode {
         Mode::Primary { .. } => Bounds::for_recovery(ceilings, &context.config.postgres).await,

@@ -20,23 +20,36 @@ UNION ALL SELECT 'end', pg_current_wal_insert_lsn()::text";
 /// The member still gets all WAL that it needs to become consistent. It also gets what the source has yet to archive and what slots
 /// retain, because it may be the next primary.
 pub(super) fn paths(answer: &Rows, redo: Lsn, divergence: &Divergence) -> Vec<String> {
-    let values = |kind: &'static str| {
-        answer.iter().filter(move |row| row.first().is_some_and(|it| it == kind)).filter_map(|row| row.get(1))
-    };
-    let positions = |kind| values(kind).filter_map(|value| value.parse::<Lsn>().ok());
+    let positions = |kind| values(answer, kind).filter_map(|value| value.parse::<Lsn>().ok());
     let Some(end) = positions("end").next() else { return Vec::new() };
     let (start, size) = (positions("slot").fold(redo, Lsn::min), divergence.size);
-    let unarchived: BTreeSet<_> = values("status").filter_map(|name| name.strip_suffix(".ready")).collect();
+    let unarchived = unarchived(answer);
     let is_surplus = |segment: Segment| {
         // The next timeline's first segment repeats what comes before the switch.
         let is_superseded = divergence.history.end_of(segment.timeline).is_some_and(|at| at < segment.end(size));
         is_superseded || segment.end(size) <= start || segment.start(size) > end
     };
-    values("file")
+    values(answer, "file")
         .filter(|name| !unarchived.contains(name.as_str()))
         .filter(|name| Segment::parse(name.strip_suffix(".partial").unwrap_or(name)).is_some_and(is_surplus))
         .flat_map(|name| [format!("pg_wal/{name}"), format!("pg_wal/archive_status/{name}.done")])
         .collect()
+}
+
+/// The unarchived segments that are the same on both servers, and that neither `pg_rewind` nor its crash recovery reads.
+pub(super) fn common_backlog(answer: &Rows, redo: Lsn, divergence: &Divergence) -> Vec<Segment> {
+    let is_common = |segment: &Segment| {
+        divergence.history.end_of(segment.timeline).is_some_and(|at| segment.end(divergence.size) <= at.min(redo))
+    };
+    unarchived(answer).into_iter().filter_map(Segment::parse).filter(is_common).collect()
+}
+
+fn unarchived(answer: &Rows) -> BTreeSet<&str> {
+    values(answer, "status").filter_map(|name| name.strip_suffix(".ready")).collect()
+}
+
+fn values<'a>(answer: &'a Rows, kind: &'static str) -> impl Iterator<Item = &'a String> {
+    answer.iter().filter(move |row| row.first().is_some_and(|it| it == kind)).filter_map(|row| row.get(1))
 }
 
 #[cfg(test)]
@@ -70,6 +83,17 @@ mod tests {
         let ready = ("status", "000000020000000000000006.partial.ready");
         let more = [("end", "0/8000100"), ("slot", "0/4FFFFF8"), ("slot", ""), ready];
         assert_eq!(copied("0/6000028", &more), ["24", "25", "36", "37", "48", "26.partial", "4.history"]);
+    }
+
+    #[test]
+    fn only_whole_segments_before_the_redo_point_are_common() {
+        let history = TimelineHistory::parse("1\t0/3000100\t\n3\t0/6000100\t\n").unwrap();
+        let divergence = Divergence { own: Timeline(3), current: Timeline(4), history, size: SegmentSize::USUAL };
+        let name = |(timeline, number): (u32, u64)| format!("{timeline:08X}{number:016X}");
+        let ready = [(1, 2), (1, 3), (2, 3), (3, 4), (3, 5), (4, 6)];
+        let answer: Rows = ready.into_iter().map(|it| vec!["status".to_owned(), name(it) + ".ready"]).collect();
+        let common = common_backlog(&answer, Lsn(0x0500_0028), &divergence);
+        assert_eq!(common.iter().map(Segment::to_string).collect::<Vec<_>>(), [(1, 2), (3, 4)].map(name));
     }
 
     #[test]

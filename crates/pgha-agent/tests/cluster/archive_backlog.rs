@@ -43,6 +43,30 @@ async fn the_backlog_is_archived_after_a_switchover_and_a_failover() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_rewound_member_keeps_its_own_copy_of_the_backlog() {
+    if !world::is_possible() {
+        return;
+    }
+    let (mut world, first, second) = two_members().await;
+    let segments = begin_outage(&mut world, &first, &second).await;
+    recycle(&mut world, &first, &second).await;
+    world.member(&first).power_off();
+    let wal = world.member(&first).dir.join("data/pg_wal");
+    let modified = || segments.iter().map(|it| wal.join(it).metadata().unwrap().modified().unwrap()).collect();
+    let before: Vec<_> = modified();
+    world.await_primary(&[&first], SOON).await;
+    await_log(&mut world, &second, "requeued WAL that the former primary may not have archived").await;
+
+    world.member(&first).start();
+    world.await_heir(&second, &first, SOON).await;
+    assert!(world.member(&first).log().contains("rewound source="), "{}", world.logs());
+    assert_eq!(modified(), before, "{}", world.logs());
+    world.member(&second).power_off();
+    world.await_primary(&[&second], SOON).await;
+    assert_archived(&mut world, &first, segments).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_backlog_that_was_never_published_is_archived_after_a_failover() {
     if !world::is_possible() {
         return;

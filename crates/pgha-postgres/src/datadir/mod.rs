@@ -4,6 +4,7 @@ pub mod abandoned_wal;
 pub mod archive_status;
 pub mod auto_conf;
 mod backup_manifest;
+pub mod common_wal;
 pub mod control;
 pub mod external;
 pub mod history;
