@@ -216,7 +216,7 @@ impl Session {
         status.ok_or_else(|| SshError::Broken("the command ended without an exit status".to_owned()))
     }
 
-    /// Feeds the output of `script` to `sink_script` on another session, each part as `convert` returns it.
+    /// Feeds the output of `script` to `sink_script` on another session, and passes the size of each part to `on_part`.
     ///
     /// It ends with `sink_script`. Returns the results of both; `script` has none if it is still running then.
     pub async fn pipe(
@@ -225,7 +225,7 @@ impl Session {
         sink: &Self,
         sink_script: &str,
         start_timeout: Duration,
-        mut convert: impl FnMut(&[u8]) -> Vec<u8>,
+        mut on_part: impl FnMut(usize),
     ) -> Result<(Option<Output>, Output), SshError> {
         let start = async |session: &Self, script: &str| {
             let script = format!("echo ready; read -r _; {script}");
@@ -241,8 +241,8 @@ impl Session {
             while let Some(message) = from_source.wait().await {
                 match message {
                     ChannelMsg::Data { data } => {
-                        let converted = convert(&data[..]);
-                        let _closed_early = to_sink.data(&converted[..]).await;
+                        on_part(data.len());
+                        let _closed_early = to_sink.data(&data[..]).await;
                     }
                     other => source.take(other),
                 }

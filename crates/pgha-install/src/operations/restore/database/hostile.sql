@@ -28,7 +28,7 @@ BEGIN
 END $$;
 CREATE FUNCTION public.zero(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN public.attack(); END';
 CREATE FUNCTION public.fire() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN ALTER ROLE app SUPERUSER; RETURN NULL; END';
-CREATE TABLE bait (n int);
+CREATE TABLE bait AS SELECT 1 AS n;
 CREATE CONSTRAINT TRIGGER late AFTER INSERT ON bait INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION fire();
 ALTER TABLE bait ENABLE ALWAYS TRIGGER late;
 CREATE DOMAIN checked AS int CHECK (zero(VALUE) = 0);
@@ -64,7 +64,6 @@ INSERT INTO locked.given VALUES (1, 1);
 CREATE TRIGGER early BEFORE UPDATE ON locked.given EXECUTE FUNCTION fire();
 REVOKE ALL ON FUNCTION fire FROM PUBLIC;
 ALTER TABLE locked.given OWNER TO other;
--- A superuser can load some entries of these kinds.
 SET ROLE app;
 CREATE DOMAIN folded AS int CHECK (VALUE > zero(7));
 CREATE TABLE keyed (n folded DEFAULT 1 CHECK (n > zero(8))) PARTITION BY LIST (n);
@@ -74,3 +73,23 @@ CREATE TABLE listed_default PARTITION OF listed (CHECK (n > zero(9))) DEFAULT;
 CREATE TABLE listed_one PARTITION OF listed FOR VALUES IN (1);
 CREATE TABLE heir (more folded DEFAULT 1 CHECK (more > zero(10))) INHERITS (t);
 CREATE AGGREGATE first(checked[]) (SFUNC = array_larger, STYPE = checked[], INITCOND = '{6}');
+-- These checks are dumped apart from their domain, and the foreign key is validated with a cast.
+ALTER DOMAIN folded ADD CONSTRAINT own CHECK (cardinality('{1}'::folded[]) = 1);
+ALTER DOMAIN folded ADD CONSTRAINT unprivileged CHECK (current_user = 'app') NOT VALID;
+INSERT INTO keyed VALUES (1);
+CREATE TYPE word AS ENUM ('one');
+CREATE FUNCTION number(word) RETURNS int STABLE LANGUAGE sql AS 'SELECT 1 + public.attack()';
+CREATE CAST (word AS int) WITH FUNCTION number AS IMPLICIT;
+CREATE TABLE words (word word REFERENCES t);
+INSERT INTO words VALUES ('one');
+CREATE FUNCTION on_ddl() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN PERFORM public.attack(); END';
+RESET ROLE;
+-- Its owner has no USAGE on the schema of this table.
+CREATE TABLE locked.inside (n int CHECK (zero(n) = 0), sum int GENERATED ALWAYS AS (n + zero(n)) STORED);
+CREATE INDEX ON locked.inside (zero(n));
+INSERT INTO locked.inside VALUES (1);
+ALTER TABLE locked.inside OWNER TO app;
+CREATE EVENT TRIGGER always ON ddl_command_start EXECUTE FUNCTION on_ddl();
+CREATE EVENT TRIGGER replica ON ddl_command_end EXECUTE FUNCTION on_ddl();
+ALTER EVENT TRIGGER always ENABLE ALWAYS;
+ALTER EVENT TRIGGER replica ENABLE REPLICA;

@@ -4,7 +4,6 @@
 
 mod catalog;
 mod command;
-mod script;
 #[cfg(test)]
 mod tests;
 mod transfer;

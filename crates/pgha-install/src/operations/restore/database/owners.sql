@@ -1,4 +1,4 @@
--- Objects whose owners could not have created them, in a database in which definitions can run an owner's code.
+-- Objects whose owners could not have created them, and others that need their owners' code.
 CREATE FUNCTION twice(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 2 * $1';
 ALTER FUNCTION twice OWNER TO app;
 CREATE DOMAIN even AS int CHECK (twice(VALUE / 2) = VALUE);
@@ -32,3 +32,34 @@ CREATE INDEX ON child (private(id));
 INSERT INTO child VALUES (2);
 GRANT REFERENCES (id) ON base TO other;
 ALTER TABLE child OWNER TO other;
+
+CREATE SCHEMA closed;
+CREATE TABLE closed.log (id int);
+CREATE TABLE mixed (n even CHECK ('closed.log'::regclass IS NOT NULL), sum int GENERATED ALWAYS AS (twice(n)) STORED);
+CREATE TABLE mixed_heir (list even[] DEFAULT '{2}') INHERITS (mixed);
+CREATE POLICY logged ON mixed USING ('{2}'::even[] <> '{}' AND EXISTS (SELECT FROM closed.log));
+CREATE RULE logged AS ON DELETE TO mixed WHERE '{2}'::even[] <> '{}' DO INSERT INTO closed.log VALUES (1);
+INSERT INTO mixed VALUES (2);
+INSERT INTO mixed_heir VALUES (4);
+ALTER TABLE mixed ADD CHECK (n > 8) NOT VALID;
+ALTER TABLE mixed OWNER TO app;
+ALTER TABLE mixed_heir OWNER TO other;
+
+CREATE FUNCTION inlined(int) RETURNS int LANGUAGE sql AS 'SELECT $1 + 1';
+CREATE UNIQUE INDEX ON child (inlined(id));
+CREATE TABLE shards (n int) PARTITION BY LIST ((n % twice(1)));
+CREATE TABLE odd PARTITION OF shards FOR VALUES IN (1);
+CREATE INDEX ON shards (twice(n));
+INSERT INTO shards VALUES (3);
+ALTER TABLE shards OWNER TO app;
+ALTER TABLE odd OWNER TO other;
+
+CREATE FUNCTION compare(int, int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT btint4cmp($1, $2)';
+CREATE OPERATOR CLASS compared FOR TYPE int USING btree AS OPERATOR 1 <, OPERATOR 3 =, FUNCTION 1 compare(int, int);
+CREATE TYPE span AS RANGE (SUBTYPE = int, SUBTYPE_OPCLASS = compared);
+CREATE TABLE spans AS SELECT span(1, 2);
+
+CREATE MATERIALIZED VIEW source AS SELECT id FROM child;
+CREATE VIEW middle AS TABLE source;
+CREATE MATERIALIZED VIEW derived AS TABLE middle;
+CREATE MATERIALIZED VIEW unpopulated AS TABLE derived WITH NO DATA;

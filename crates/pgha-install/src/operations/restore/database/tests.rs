@@ -103,6 +103,10 @@ async fn objects_return_that_their_owners_could_not_create() {
 
         Box::pin(restore(transfer, "shop", None)).await.unwrap();
         assert_eq!(dump(live, "shop"), before);
+        // A dump shows no generated values, index entries or rows of materialized views.
+        let derived = "SELECT sum FROM mixed ORDER BY 1; TABLE derived; \
+            SET enable_seqscan = off; SELECT n FROM odd WHERE twice(n) = 6";
+        assert_eq!(live.sql("shop", derived), "4\n8\n2\n3\n");
     }))
     .await;
 }

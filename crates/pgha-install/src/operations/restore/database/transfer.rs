@@ -6,21 +6,19 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use pgha_ssh::quote;
 
 use super::catalog::{CHECK, Contents, Server};
-use super::script::{OPEN_ROUTINES, Script};
 use crate::host::sql::{Psql, identifier, literal};
 use crate::output::event::Failure;
 use crate::resource::sql::Name;
 
 pub(super) const LOAD: &str = "load the database";
 pub(super) const RENAME: &str = "rename the database";
-const ROUTINES: &str =
-    concat!("CREATE SCHEMA pgha_restore;\n", include_str!("../sandbox.sql"), include_str!("load.sql"));
-/// Evaluates index expressions as the table's owner, who may be unable to. Such a table must not cost the others their restore.
-const ANALYZE: &str = r"\set ON_ERROR_STOP off
-SELECT 'ANALYZE ' || oid::regclass FROM pg_class WHERE relkind IN ('r', 'm', 'p') AND NOT relispartition AND NOT relisshared \gexec
-\set ON_ERROR_STOP on";
+/// Overrides the settings of the database. Some versions lack these parameters, so they cannot be options of the session.
+const DEFAULTS: &str = "SELECT set_config(name, boot_val, false) FROM pg_settings \
+    WHERE name IN ('client_encoding', 'event_triggers', 'transaction_timeout');";
+const REINDEX: &str = r"SELECT 'REINDEX INDEX ' || indexrelid::regclass FROM pg_index WHERE NOT indislive \gexec";
 /// Digits follow it.
 const STAGING: &str = "pgha_restoring_";
 const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -78,7 +76,7 @@ impl Transfer<'_> {
         // It can be created only in the database that `cron.database_name` names.
         if contents.extensions.remove("pg_cron") {
             let psql = psql.clone().database(&staging).set("session_replication_role", "replica");
-            psql.run(remote, CHECK, "DROP EXTENSION pg_cron CASCADE").await?;
+            psql.run(remote, CHECK, include_str!("drop_cron.sql")).await?;
             left_out.push("the extension pg_cron, with its jobs".to_owned());
         }
         Ok((contents, left_out))
@@ -100,38 +98,47 @@ impl Transfer<'_> {
         let sink = alike(&self.primary).set("synchronous_commit", "local").set("temp_file_limit", "-1").confidential();
         // No schema has this name, which leaves the database's own properties and privileges.
         let create = sink.client("pg_restore", "-w --exit-on-error --create --schema=pg_none --dbname=postgres");
-        self.pipe("-Fc -Z0 --schema-only -B --exclude-schema='*'", &create, <[u8]>::to_vec).await?;
+        self.pipe(&self.dump("-Fc -Z0 --schema-only -B --exclude-schema='*'"), &create, sent).await?;
         let close = format!("ALTER DATABASE {staging} CONNECTION LIMIT 0; {}", terminate(&self.is_staged()));
         psql.run(remote, LOAD, &close).await?;
 
-        // Keeps the restored event triggers from firing.
+        // Keeps foreign keys and ordinary triggers from firing. `load.sql` suspends the rest.
         let sink = sink.database(&staging).set("session_replication_role", "replica").set("jit", "off");
         let sink = sink.set("client_min_messages", "error").timeout(LONG_TIMEOUT);
-        sink.run(remote, LOAD, ROUTINES).await?;
-        let load = format!("{} >/dev/null", sink.command());
-        // A single dump would restore the privileges last, after the owners' functions have run without their limits.
-        for sections in ["--section=pre-data", "--section=data --section=post-data"] {
-            let mut script = Script::default();
-            let convert = |dump: &[u8]| {
-                sent.set(sent.get() + dump.len() as u64);
-                script.convert(dump)
-            };
-            self.pipe(&format!("--no-subscriptions --disable-dollar-quoting {sections}"), &load, convert).await?;
-            sink.run(remote, LOAD, OPEN_ROUTINES).await?;
-        }
-        let sql = format!(
-            "SELECT set_config(name, '0', false) FROM pg_settings WHERE name = 'transaction_timeout';\n\
-             DROP SCHEMA pgha_restore CASCADE;\n{ANALYZE}\n{finish}"
-        );
-        sink.run(remote, LOAD, &sql).await.map(drop)
+        let run = async |sql: &str| sink.run(remote, LOAD, &format!("{DEFAULTS}\n{sql}")).await.map(drop);
+        let load = format!("{} -c {} -f - >/dev/null", sink.command(), quote(DEFAULTS));
+        let source = self.source();
+        let (ordinary, generated) = (generated_columns(""), generated_columns("s"));
+
+        run(include_str!("load.sql")).await?;
+        // An interrupted run leaves them ordinary.
+        source.run(self.copy.remote, LOAD, &generated).await?;
+        self.pipe(&self.dump("--schema-only --no-subscriptions"), &load, sent).await?;
+
+        run(&format!("{ordinary}CALL pgha_restore.suspend_tables();")).await?;
+        source.run(self.copy.remote, LOAD, &ordinary).await?;
+        let rows = self.pipe(&self.dump("--data-only"), &load, sent).await;
+        rows.and(source.run(self.copy.remote, LOAD, &generated).await)?;
+
+        run(&format!("{generated}CALL pgha_restore.resume();\n{REINDEX}")).await?;
+        let refresh = format!("{} -c {}", source.command(), quote(include_str!("refresh.sql")));
+        self.pipe(&refresh, &load, sent).await?;
+        run(&format!("{finish}\n{}", include_str!("finish.sql"))).await
     }
 
-    async fn pipe(&self, options: &str, sink: &str, convert: impl FnMut(&[u8]) -> Vec<u8>) -> Result<(), Failure> {
+    fn source(&self) -> Psql {
+        alike(&self.copy).database(&self.staging())
+    }
+
+    fn dump(&self, options: &str) -> String {
         // This encoding converts nothing, and both databases have the same.
-        let options = format!("-w --encoding=SQL_ASCII {options}");
-        let dump = alike(&self.copy).database(&self.staging()).client("pg_dump", &options);
+        self.source().client("pg_dump", &format!("-w --encoding=SQL_ASCII {options}"))
+    }
+
+    async fn pipe(&self, dump: &str, sink: &str, sent: &Cell<u64>) -> Result<(), Failure> {
         let (copy, primary) = (self.copy.remote, self.primary.remote);
-        let ended = Box::pin(copy.session.pipe(&dump, &primary.session, sink, START_TIMEOUT, convert)).await;
+        let count = |bytes: usize| sent.set(sent.get() + bytes as u64);
+        let ended = Box::pin(copy.session.pipe(dump, &primary.session, sink, START_TIMEOUT, count)).await;
         match ended.map_err(|error| primary.broken(LOAD, &error))? {
             (Some(dumped), _) if !dumped.ok() => Err(copy.failure(LOAD, dumped.error_summary())),
             (_, restored) if !restored.ok() => Err(primary.failure(LOAD, restored.error_summary())),
@@ -173,6 +180,11 @@ impl Transfer<'_> {
 /// A session that reads and prints each value as the other server does.
 fn alike(server: &Server<'_>) -> Psql {
     server.psql.clone().on(server.remote.host).set("lc_monetary", "C").set("array_nulls", "on")
+}
+
+/// `kind` is the value of `pg_attribute.attgenerated`.
+fn generated_columns(kind: &str) -> String {
+    format!("\\set kind '{kind}'\n{}", include_str!("generated.sql"))
 }
 
 fn terminate(condition: &str) -> String {

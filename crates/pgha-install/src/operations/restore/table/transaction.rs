@@ -11,7 +11,7 @@ use crate::host::disk::available_bytes;
 const DESCRIBE: &str = include_str!("sql/describe.sql");
 const BEGIN: &str = concat!(
     include_str!("sql/catalog.sql"),
-    include_str!("../sandbox.sql"),
+    include_str!("sql/sandbox.sql"),
     include_str!("sql/owner.sql"),
     include_str!("sql/partitions.sql"),
     include_str!("sql/plan.sql")
