@@ -1,7 +1,5 @@
 //! Connects PostgreSQL's hooks to the modules that handle them.
 
-use std::ffi::CStr;
-
 use crate::postgres::{self, Hooks, Signal, Statement, TransactionEvent, Worker};
 use crate::{commit, ddl, environment, network, new_database, oids, output, phase, pooled, replication, slot, workers};
 
@@ -51,7 +49,7 @@ impl Hooks for Library {
         output::decodes();
     }
 
-    fn creates_slot(name: &CStr) {
+    fn creates_slot(name: &str) {
         slot::note_creation(name);
     }
 

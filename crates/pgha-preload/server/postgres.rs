@@ -40,8 +40,8 @@ pub(crate) trait Hooks {
     fn database_created(database: u32);
     /// A statement calls a function for logical decoding.
     fn decodes();
-    /// A statement is creating a logical slot that is not temporary. It can still fail.
-    fn creates_slot(name: &CStr);
+    /// This process is creating a slot of any kind. That can still fail.
+    fn creates_slot(name: &str);
     /// A message for the client is about to be buffered.
     fn message(kind: u8, body: &[u8]) -> bool;
     /// The buffer is about to be sent.
@@ -493,6 +493,7 @@ unsafe extern "C" {
     safe fn sigtimedwait(signals: &[u64; 16], info: Option<&mut [u64; 16]>, timeout: &[i64; 2]) -> c_int;
     /// The C library's other name for `sigaction`, which [`on_load`] replaces.
     fn __sigaction(signal: c_int, new: *const Action, old: *mut Action) -> c_int;
+    fn mkdirat(directory: c_int, path: *const c_char, mode: u32) -> c_int;
     fn getsockopt(socket: c_int, level: c_int, name: c_int, value: &mut [u32; 3], length: &mut u32) -> c_int;
     fn prctl(option: c_int, ...) -> c_int;
     fn mmap(address: Opaque, length: usize, protection: c_int, flags: c_int, file: c_int, offset: i64) -> Opaque;
@@ -562,7 +563,7 @@ fn server() -> &'static Server {
     SERVER.get().unwrap_or_else(|| std::process::abort())
 }
 
-/// Makes the dynamic linker call [`load`] before the server's `main`, and [`on_sigaction`] instead of `sigaction`.
+/// Makes the dynamic linker call [`load`] before the server's `main`, and [`on_sigaction`] and [`on_mkdir`] instead of the C library.
 macro_rules! on_load {
     ($hooks:ty) => {
         // SAFETY: the section holds pointers to functions that need no arguments.
@@ -580,6 +581,13 @@ macro_rules! on_load {
             old: *mut $crate::postgres::Action,
         ) -> std::ffi::c_int {
             $crate::postgres::on_sigaction::<$hooks>(signal, new, old)
+        }
+
+        // SAFETY: it has the signature of the function that it replaces.
+        #[expect(unsafe_code, reason = "PostgreSQL has no hook for the creation of a slot")]
+        #[unsafe(no_mangle)]
+        extern "C" fn mkdir(path: *const std::ffi::c_char, mode: u32) -> std::ffi::c_int {
+            $crate::postgres::on_mkdir::<$hooks>(path, mode)
         }
     };
 }
@@ -614,7 +622,7 @@ extern "C" fn start<H: Hooks>() {
         });
         ClientAuthentication_hook = Some(on_authentication::<H>);
         ProcessUtility_hook = Some(on_utility::<H>);
-        emit_log_hook = Some(on_log::<H>);
+        emit_log_hook = Some(on_log);
     }
     RegisterXactCallback(on_transaction::<H>, null_mut());
     CacheRegisterSyscacheCallback(0, on_cache_reset::<H>, 0);
@@ -636,6 +644,20 @@ pub(crate) fn on_sigaction<H: Hooks>(signal: c_int, new: *const Action, old: *mu
     }
     // SAFETY: the arguments are passed on unchanged.
     unsafe { __sigaction(signal, new, old) }
+}
+
+/// Each new slot begins as a directory (`CreateSlotOnDisk`).
+pub(crate) fn on_mkdir<H: Hooks>(path: *const c_char, mode: u32) -> c_int {
+    const WORKING_DIRECTORY: c_int = -100;
+    // SAFETY: the caller passes a string.
+    let text = unsafe { CStr::from_ptr(path) }.to_str().unwrap_or_default();
+    if let Some(name) = text.strip_prefix("pg_replslot/").and_then(|rest| rest.strip_suffix(".tmp"))
+        && SOCKET.get().is_some()
+    {
+        H::creates_slot(name);
+    }
+    // SAFETY: the arguments are passed on unchanged.
+    unsafe { mkdirat(WORKING_DIRECTORY, path, mode) }
 }
 
 extern "C" fn on_transaction<H: Hooks>(event: c_int, _: Opaque) {
@@ -689,7 +711,7 @@ extern "C" fn on_object_access<H: Hooks>(access: c_int, catalog: u32, object: u3
 /// `pg_logical_slot_get_changes` and its variants reset the catalog caches while they hold their slot. Unlike `object_access_hook`,
 /// this costs other statements nothing.
 extern "C" fn on_cache_reset<H: Hooks>(_: usize, _: c_int, _: u32) {
-    if !MyReplicationSlot.load(Relaxed).is_null() && SOCKET.get().is_some() && !is_walsender() {
+    if holds_slot() && SOCKET.get().is_some() && !is_walsender() {
         H::decodes();
     }
 }
@@ -715,13 +737,9 @@ extern "C" fn on_authentication<H: Hooks>(port: Opaque, status: c_int) {
 
 /// While the statements of errors are not logged, neither are the values in them; near a password they never are. The client gets
 /// the same report afterwards, so an abridged one takes its place for the log only.
-extern "C" fn on_log<H: Hooks>(report: *mut Report) {
+extern "C" fn on_log(report: *mut Report) {
     const LOG: c_int = 15;
     const FATAL: c_int = 22;
-    // The creation of a slot calls no other hook, but logs its consistent point.
-    if let Some(name) = logical_slot(Persistency::Ephemeral).filter(|_| !is_walsender()) {
-        H::creates_slot(name);
-    }
     // SAFETY: it is the report that PostgreSQL is emitting.
     let whole = unsafe { *report };
     // SAFETY: its texts are null or strings, which outlive this call.
@@ -1359,20 +1377,23 @@ pub(crate) fn decoding_position() -> Lsn {
     unsafe { MyWalSnd.load(Relaxed).as_ref() }.map_or(Lsn(u64::MAX), |sender| sender.sent)
 }
 
-/// `ReplicationSlotPersistency`, without temporary slots.
-#[derive(Clone, Copy)]
-pub(crate) enum Persistency {
-    Persistent,
-    /// It is still being created.
-    Ephemeral,
+pub(crate) fn holds_slot() -> bool {
+    !MyReplicationSlot.load(Relaxed).is_null()
 }
 
-/// The name of the slot that this process holds, if that is logical and has this persistency.
-pub(crate) fn logical_slot(persistency: Persistency) -> Option<&'static CStr> {
+/// Whether a slot of this name exists, is logical, and is neither temporary nor still being created.
+pub(crate) fn has_persistent_logical_slot(name: &str) -> bool {
+    let state = std::fs::read(format!("pg_replslot/{name}/state")).unwrap_or_default();
+    // `ReplicationSlotOnDisk` has a header of 16 bytes, and then the name, the database and the persistency.
+    state.get(80..88).is_some_and(|fields| fields[..4] != [0; 4] && fields[4..] == [0; 4])
+}
+
+/// The name of the slot that this process holds, if that is logical and neither temporary nor still being created.
+pub(crate) fn persistent_logical_slot() -> Option<&'static CStr> {
     let slot = MyReplicationSlot.load(Relaxed);
     // SAFETY: it is null or points into shared memory, and only the holder of a slot changes these fields. The name is terminated.
     unsafe {
-        let is_wanted = !slot.is_null() && (*slot).database != 0 && (*slot).persistency == persistency as c_int;
+        let is_wanted = !slot.is_null() && (*slot).database != 0 && (*slot).persistency == 0;
         is_wanted.then(|| CStr::from_ptr((&raw const (*slot).name).cast()))
     }
 }

@@ -1,23 +1,21 @@
 //! Holds a new logical slot back until ZooKeeper lists it (docs/internals/safety.md, K1). A new primary could not know of its loss
 //! otherwise, and the consumer would create it again and skip changes.
 
-use std::ffi::CStr;
-use std::path::Path;
+use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicU8, AtomicUsize};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::answer::lists_slot;
-use crate::client;
-use crate::postgres::{self, Persistency};
 use crate::wait::{self, Terminated};
+use crate::{client, postgres};
 
 /// The address of the slot that this process holds, once it is known to be listed.
 static LISTED: AtomicUsize = AtomicUsize::new(0);
-/// The terminated name of the last slot that this session has created with SQL, until its client may learn of that.
-static CREATED: [AtomicU8; 64] = [const { AtomicU8::new(0) }; 64];
+/// The slots that this session has begun to create, until its client may learn of them.
+static CREATED: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 pub(crate) fn await_listed() -> Result<(), Terminated> {
-    let name = postgres::logical_slot(Persistency::Persistent);
+    let name = postgres::persistent_logical_slot();
     let address = name.map_or(0, |name| name.as_ptr().addr());
     if let Some(name) = name.filter(|_| LISTED.load(Relaxed) != address && !client::is_agent())
         && !postgres::is_in_recovery()
@@ -28,25 +26,26 @@ pub(crate) fn await_listed() -> Result<(), Terminated> {
     Ok(())
 }
 
-pub(crate) fn note_creation(name: &CStr) {
-    for (kept, byte) in CREATED.iter().zip(name.to_bytes_with_nul()) {
-        kept.store(*byte, Relaxed);
-    }
+fn created() -> MutexGuard<'static, Vec<String>> {
+    CREATED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A failed creation reports its error first, and drops its slot afterwards. A copy has no lease file, and no failover.
+pub(crate) fn note_creation(name: &str) {
+    created().push(name.to_owned());
+}
+
+/// A creation holds its slot until it has succeeded, or reported its error. A copy has no lease file, and no failover.
 pub(crate) fn await_created() -> Result<(), Terminated> {
-    if CREATED[0].load(Relaxed) == 0 || postgres::logical_slot(Persistency::Ephemeral).is_some() {
+    if created().is_empty() || postgres::holds_slot() {
         return Ok(());
     }
     if !client::is_agent() {
         wait::until(|| {
-            let name: String =
-                CREATED.iter().map(|byte| byte.load(Relaxed)).take_while(|byte| *byte != 0).map(char::from).collect();
             let lease = client::lease_file();
-            lease.is_empty() || lists_slot(&lease, &name) || !Path::new("pg_replslot").join(&name).exists()
+            let is_unlisted = |name: &String| !lists_slot(&lease, name) && postgres::has_persistent_logical_slot(name);
+            lease.is_empty() || !created().iter().any(is_unlisted)
         })?;
     }
-    CREATED[0].store(0, Relaxed);
+    created().clear();
     Ok(())
 }

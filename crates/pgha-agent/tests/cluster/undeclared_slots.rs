@@ -218,6 +218,9 @@ async fn an_unread_slot_that_sql_has_just_created_is_not_created_again() {
     let client = world.member("one").connect().await.unwrap();
     client.batch_execute("SELECT pg_create_logical_replication_slot('own', 'no_such_plugin')").await.unwrap_err();
     client.batch_execute(&format!("{CREATE}; {DROP}")).await.unwrap();
+    let temporary = CREATE.replace("')", "', true)");
+    client.batch_execute(&format!("{CREATE}; {DROP}; {temporary}")).await.unwrap();
+    client.batch_execute("SELECT pg_create_physical_replication_slot('physical')").await.unwrap();
 
     world.member("two").freeze_agent();
     assert_eq!(ask(&mut world, "one", &CREATE.replace("'own'", "'unread'")).await, "unread");

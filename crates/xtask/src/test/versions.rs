@@ -46,6 +46,7 @@ const BY_VERSION: &[(u8, &str)] = &[
     (16, "slot_copies::a_slot_copied_amid_transactions"),
     (16, "stops::settings_leave_room"),
     (16, "topology::permanent_slots"),
+    (16, "undeclared_slots::an_unread_slot"),
     (16, "versions::a_switchover_does_not_wait"),
     (17, "failover_slots::"),
     (17, "undeclared_slots::a_placeholder_replaces"),
