@@ -7,6 +7,8 @@ CREATE TABLE pgha_restore.checks AS SELECT oid, conbin FROM pg_constraint WITH N
 CREATE TABLE pgha_restore.triggers AS SELECT oid, tgenabled FROM pg_trigger WITH NO DATA;
 CREATE TABLE pgha_restore.event_triggers AS SELECT oid, evtenabled FROM pg_event_trigger WITH NO DATA;
 ALTER TABLE pgha_restore.checks ADD PRIMARY KEY (oid);
+-- A publication FOR ALL TABLES forbids updates without a replica identity.
+ALTER TABLE pgha_restore.functions ADD PRIMARY KEY (oid);
 CREATE DOMAIN pgha_restore.anything AS int CHECK (true);
 
 -- The stub is immutable, because an index accepts a volatile SQL function whose inlined body is.
