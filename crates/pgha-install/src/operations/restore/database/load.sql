@@ -11,17 +11,25 @@ ALTER TABLE pgha_restore.checks ADD PRIMARY KEY (oid);
 ALTER TABLE pgha_restore.functions ADD PRIMARY KEY (oid);
 CREATE DOMAIN pgha_restore.anything AS int CHECK (true);
 
+CREATE FUNCTION pgha_restore.refusal(function regprocedure) RETURNS text LANGUAGE sql AS $$
+    SELECT format('RAISE USING MESSAGE = %L;', format(
+        'loading needs the function %s, which would run as a superuser; dump the database from a side copy (--copy HOST)', function))
+$$;
+
 -- The stub is immutable, because an index accepts a volatile SQL function whose inlined body is.
--- It returns NULL, except where that would fold a partition key to a constant.
+-- It returns NULL, except where a domain forbids that or it would fold a partition key to a constant.
+-- It refuses a call by another function, whose result may be stored: a comparison decides whether a range is empty.
 CREATE PROCEDURE pgha_restore.suspend_function(function oid) LANGUAGE sql AS $$
     WITH saved AS (
         INSERT INTO pgha_restore.functions SELECT oid, prolang, prosrc, prosqlbody, provolatile, proconfig FROM pg_proc
         WHERE oid = function AND prolang NOT IN (SELECT oid FROM pg_language WHERE lanname IN ('c', 'internal')) RETURNING oid)
     UPDATE pg_proc p SET prolang = (SELECT oid FROM pg_language WHERE lanname = 'plpgsql'),
-        prosqlbody = NULL, provolatile = 'i', proconfig = NULL, prosrc = CASE
-            WHEN proargmodes && '{o,b,t}' OR prorettype IN ('void'::regtype, 'event_trigger'::regtype) THEN 'BEGIN END'
-            ELSE format('BEGIN RETURN CASE WHEN current_query() ~ ''PARTITION BY'' THEN %L END; END', CASE
-                WHEN typcategory IN ('B', 'N', 'S', 'T') THEN '1' WHEN typcategory = 'D' THEN '2000-01-01 00:00' END) END
+        prosqlbody = NULL, provolatile = 'i', proconfig = NULL, prosrc = format(
+            'DECLARE stack text; BEGIN GET DIAGNOSTICS stack = PG_CONTEXT; IF stack ~ ''\n(SQL|PL/[^ ]+) function'' THEN %s END IF; %s END',
+            pgha_restore.refusal(p.oid), CASE
+            WHEN proargmodes && '{o,b,t}' OR prorettype IN ('void'::regtype, 'event_trigger'::regtype) THEN ''
+            ELSE format('RETURN CASE WHEN %L OR current_query() ~ ''PARTITION BY'' THEN %L END;', typnotnull, CASE
+                WHEN typcategory IN ('B', 'N', 'S', 'T') THEN '1' WHEN typcategory = 'D' THEN '2000-01-01 00:00' END) END)
     FROM saved, pg_type t WHERE p.oid = saved.oid AND t.oid = prorettype
 $$;
 
@@ -83,10 +91,7 @@ BEGIN
     UPDATE pg_index SET indislive = false, indisready = false, indisvalid = false FROM pg_class c
     WHERE c.oid = indrelid AND c.oid >= 16384 AND relkind = 'r' AND relnamespace <> 'pgha_restore'::regnamespace;
     -- If a hash key is an enum, pg_dump loads through the root, and a stub must not choose the partition.
-    UPDATE pg_proc SET prosrc = format('BEGIN RAISE USING MESSAGE = %L; END', format(
-        'loading a table needs the function %s, which would run as a superuser; dump the database from a side copy (--copy HOST)',
-        oid::regprocedure))
-    WHERE oid IN (SELECT oid FROM pgha_restore.functions);
+    UPDATE pg_proc SET prosrc = format('BEGIN %s END', pgha_restore.refusal(oid)) WHERE oid IN (SELECT oid FROM pgha_restore.functions);
 END $$;
 
 -- From here on, an owner's code runs only in REINDEX, REFRESH and ANALYZE, for which PostgreSQL switches to the table's owner.

@@ -47,6 +47,9 @@ ALTER TABLE mixed_heir OWNER TO other;
 
 CREATE FUNCTION inlined(int) RETURNS int LANGUAGE sql AS 'SELECT $1 + 1';
 CREATE UNIQUE INDEX ON child (inlined(id));
+CREATE DOMAIN required AS int NOT NULL;
+CREATE FUNCTION lowest() RETURNS required IMMUTABLE LANGUAGE sql RETURN 0;
+CREATE INDEX ON child (id) WHERE id > lowest();
 CREATE TABLE shards (n int) PARTITION BY LIST ((n % twice(1)));
 CREATE TABLE odd PARTITION OF shards FOR VALUES IN (1);
 CREATE INDEX ON shards (twice(n));
@@ -63,5 +66,9 @@ CREATE MATERIALIZED VIEW source AS SELECT id FROM child;
 CREATE VIEW middle AS TABLE source;
 CREATE MATERIALIZED VIEW derived AS TABLE middle;
 CREATE MATERIALIZED VIEW unpopulated AS TABLE derived WITH NO DATA;
+
+ALTER DATABASE shop SET lc_monetary = 'POSIX';
+ALTER DATABASE shop SET lock_timeout = '10min';
+CREATE MATERIALIZED VIEW settings AS SELECT current_setting('lc_monetary') AS money, current_setting('lock_timeout') AS wait;
 
 CREATE PUBLICATION everything FOR ALL TABLES;

@@ -107,6 +107,27 @@ async fn objects_return_that_their_owners_could_not_create() {
         let derived = "SELECT sum FROM mixed ORDER BY 1; TABLE derived; \
             SET enable_seqscan = off; SELECT n FROM odd WHERE twice(n) = 6";
         assert_eq!(live.sql("shop", derived), "4\n8\n2\n3\n");
+        assert_eq!(live.sql("shop", "TABLE settings"), "POSIX|0\n");
+    }))
+    .await;
+}
+
+#[tokio::test]
+async fn a_constant_that_needs_a_suspended_function_is_refused() {
+    Box::pin(with_servers(async |side, _, transfer| {
+        side.sql("postgres", "CREATE DATABASE shop");
+        side.sql(
+            "shop",
+            "CREATE FUNCTION less(int, int) RETURNS bool IMMUTABLE LANGUAGE sql RETURN $1 < $2;
+             CREATE FUNCTION compare(int, int) RETURNS int IMMUTABLE LANGUAGE sql
+                 RETURN CASE WHEN less($1, $2) THEN -1 WHEN less($2, $1) THEN 1 ELSE 0 END;
+             CREATE OPERATOR CLASS compared FOR TYPE int USING btree AS OPERATOR 1 <, OPERATOR 3 =, FUNCTION 1 compare(int, int);
+             CREATE TYPE span AS RANGE (SUBTYPE = int, SUBTYPE_OPCLASS = compared);
+             CREATE TABLE t (during span DEFAULT '[1,5)');",
+        );
+
+        let failure = Box::pin(restore(transfer, "shop", None)).await.unwrap_err();
+        assert!(failure.cause.contains("needs the function public.less(integer,integer)"), "{failure}");
     }))
     .await;
 }

@@ -95,7 +95,8 @@ impl Transfer<'_> {
     pub(super) async fn load(&self, finish: &str, sent: &Cell<u64>) -> Result<(), Failure> {
         let (Server { remote, psql }, staging) = (&self.primary, self.staging());
         // Only the rename waits for a standby. A user mapping has a password.
-        let sink = alike(&self.primary).set("synchronous_commit", "local").set("temp_file_limit", "-1").confidential();
+        let sink = psql.clone().on(remote.host).set("synchronous_commit", "local").set("temp_file_limit", "-1");
+        let sink = sink.confidential();
         // No schema has this name, which leaves the database's own properties and privileges.
         let create = sink.client("pg_restore", "-w --exit-on-error --create --schema=pg_none --dbname=postgres");
         self.pipe(&self.dump("-Fc -Z0 --schema-only -B --exclude-schema='*'"), &create, sent).await?;
@@ -104,9 +105,12 @@ impl Transfer<'_> {
 
         // Keeps foreign keys and ordinary triggers from firing. `load.sql` suspends the rest.
         let sink = sink.database(&staging).set("session_replication_role", "replica").set("jit", "off");
-        let sink = sink.set("client_min_messages", "error").timeout(LONG_TIMEOUT);
+        // REINDEX waits for autovacuum.
+        let sink = sink.set("client_min_messages", "error").set("lock_timeout", "0").timeout(LONG_TIMEOUT);
         let run = async |sql: &str| sink.run(remote, LOAD, &format!("{DEFAULTS}\n{sql}")).await.map(drop);
-        let load = format!("{} -c {} -f - >/dev/null", sink.command(), quote(DEFAULTS));
+        let reader = |psql: &Psql| format!("{} -c {} -f - >/dev/null", psql.command(), quote(DEFAULTS));
+        // The stubs of `load.sql` read their call stack. Indexes and materialized views need the database's own settings.
+        let (load, populate) = (reader(&alike(&sink).set("lc_messages", "C")), reader(&sink));
         let source = self.source();
         let (ordinary, generated) = (generated_columns(""), generated_columns("s"));
 
@@ -122,12 +126,12 @@ impl Transfer<'_> {
 
         run(&format!("{generated}CALL pgha_restore.resume();\n{REINDEX}")).await?;
         let refresh = format!("{} -c {}", source.command(), quote(include_str!("refresh.sql")));
-        self.pipe(&refresh, &load, sent).await?;
+        self.pipe(&refresh, &populate, sent).await?;
         run(&format!("{finish}\n{}", include_str!("finish.sql"))).await
     }
 
     fn source(&self) -> Psql {
-        alike(&self.copy).database(&self.staging())
+        alike(&self.copy.psql).on(self.copy.remote.host).database(&self.staging())
     }
 
     fn dump(&self, options: &str) -> String {
@@ -178,8 +182,8 @@ impl Transfer<'_> {
 }
 
 /// A session that reads and prints each value as the other server does.
-fn alike(server: &Server<'_>) -> Psql {
-    server.psql.clone().on(server.remote.host).set("lc_monetary", "C").set("array_nulls", "on")
+fn alike(psql: &Psql) -> Psql {
+    psql.clone().set("lc_monetary", "C").set("array_nulls", "on")
 }
 
 /// `kind` is the value of `pg_attribute.attgenerated`.
