@@ -67,7 +67,7 @@ BEGIN
     END IF;
 END $$;
 
--- Partition constraints with an expression, and NOT NULL constraints that are not valid.
+-- Partition constraints with an expression, NOT NULL constraints that are not valid, and default privileges on large objects.
 CREATE PROCEDURE pgha_restore.enforce(is_enforced bool) LANGUAGE sql AS $$
     WITH RECURSIVE tree (rel) AS (
         SELECT partrelid FROM pg_partitioned_table WHERE partexprs IS NOT NULL
@@ -75,6 +75,7 @@ CREATE PROCEDURE pgha_restore.enforce(is_enforced bool) LANGUAGE sql AS $$
     UPDATE pg_class SET relispartition = is_enforced WHERE relkind = 'r' AND oid IN (TABLE tree);
     UPDATE pg_attribute SET attnotnull = is_enforced FROM pg_constraint
     WHERE contype = 'n' AND NOT convalidated AND (attrelid, attnum) = (conrelid, conkey[1]);
+    UPDATE pg_default_acl SET defaclobjtype = CASE WHEN is_enforced THEN 'L' ELSE 'l' END WHERE defaclobjtype IN ('L', 'l');
 $$;
 
 -- Between the definitions and the rows. The session's replication role keeps foreign keys and ordinary triggers from firing.

@@ -72,3 +72,6 @@ ALTER DATABASE shop SET lock_timeout = '10min';
 CREATE MATERIALIZED VIEW settings AS SELECT current_setting('lc_monetary') AS money, current_setting('lock_timeout') AS wait;
 
 CREATE PUBLICATION everything FOR ALL TABLES;
+
+SELECT lo_from_bytea(7, 'private');
+SELECT 'ALTER DEFAULT PRIVILEGES GRANT SELECT ON LARGE OBJECTS TO other' WHERE current_setting('server_version_num')::int >= 180000 \gexec
