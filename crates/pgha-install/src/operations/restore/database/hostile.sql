@@ -93,3 +93,7 @@ CREATE EVENT TRIGGER always ON ddl_command_start EXECUTE FUNCTION on_ddl();
 CREATE EVENT TRIGGER replica ON ddl_command_end EXECUTE FUNCTION on_ddl();
 ALTER EVENT TRIGGER always ENABLE ALWAYS;
 ALTER EVENT TRIGGER replica ENABLE REPLICA;
+CREATE FUNCTION on_login() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN PERFORM public.attack(); END';
+ALTER FUNCTION on_login OWNER TO app;
+SELECT 'CREATE EVENT TRIGGER login ON login EXECUTE FUNCTION on_login()', 'ALTER EVENT TRIGGER login ENABLE ALWAYS'
+WHERE current_setting('server_version_num')::int >= 170000 \gexec

@@ -18,6 +18,9 @@ pub(super) const RENAME: &str = "rename the database";
 /// Overrides the settings of the database. Some versions lack these parameters, so they cannot be options of the session.
 const DEFAULTS: &str = "SELECT set_config(name, boot_val, false) FROM pg_settings \
     WHERE name IN ('client_encoding', 'event_triggers', 'transaction_timeout');";
+/// For all later sessions in the side copy, where a login trigger would run as a superuser.
+const NO_EVENT_TRIGGERS: &str =
+    r"SELECT 'ALTER ROLE CURRENT_USER SET event_triggers = off' FROM pg_settings WHERE name = 'event_triggers' \gexec";
 const REINDEX: &str = r"SELECT 'REINDEX INDEX ' || indexrelid::regclass FROM pg_index WHERE NOT indislive \gexec";
 /// Digits follow it.
 const STAGING: &str = "pgha_restoring_";
@@ -66,6 +69,7 @@ impl Transfer<'_> {
                 "run `restore INVENTORY --remove-copy`, and choose another name or target, such as --before-drop";
             return Err(Failure { hint: Some(hint.to_owned()), ..remote.failure(CHECK, cause) });
         }
+        psql.run(remote, CHECK, NO_EVENT_TRIGGERS).await?;
         let mut contents = self.copy.contents(&staging).await?;
         if contents.extensions.contains("timescaledb") {
             let cause = "TimescaleDB needs its own procedure to load a dump: take one from a side copy (--copy HOST)";
