@@ -74,13 +74,18 @@ impl Pooling {
             && restarts_postgres(blueprint, all)
     }
 
-    /// The existing roles that the installed pooler admits, and this one does not.
-    fn excluded(&self, cluster: &Cluster, facts: &Facts, all: &BTreeMap<String, Facts>) -> BTreeSet<String> {
-        let before = installed(facts).and_then(|text| text.lines().find_map(|line| line.split_once("($1)")));
-        let (Some((_, before)), Some(roles)) = (before, &self.roles) else { return BTreeSet::new() };
-        let was_admitted = |role: &String| before.is_empty() || before.contains(&literal(role));
-        let existing = existing_roles(cluster, all).unwrap_or_default();
-        existing.into_iter().filter(|role| was_admitted(role) && !roles.contains(role)).collect()
+    /// Names the roles that the installed pooler admits, and this one does not. Without a leader, any role may exist.
+    fn excluded(&self, cluster: &Cluster, facts: &Facts, all: &BTreeMap<String, Facts>) -> Option<String> {
+        let (_, before) = installed(facts)?.lines().find_map(|line| line.split_once("($1)"))?;
+        let roles = self.roles.as_ref()?;
+        let Some(mut existing) = existing_roles(cluster, all) else {
+            let kept = literals(roles);
+            let is_dropped = |word: &str| word.starts_with("E'") && !kept.contains(word);
+            let is_narrowed = before.is_empty() || before.split(['(', ',', ' ', ')']).any(is_dropped);
+            return is_narrowed.then(|| format!("roles other than {}", list(roles)));
+        };
+        existing.retain(|role| (before.is_empty() || before.contains(&literal(role))) && !roles.contains(role));
+        (!existing.is_empty()).then(|| list(&existing))
     }
 
     /// How many runs have excluded a role, including this one. Each needs a restart, because a reload keeps that role's clients.
@@ -88,7 +93,7 @@ impl Pooling {
     pub(super) fn exclusions(&self, cluster: &Cluster, facts: &Facts, all: &BTreeMap<String, Facts>) -> u32 {
         let number = |line: &str| line.strip_prefix(EXCLUSIONS)?.parse::<u32>().ok();
         let before = installed(facts).and_then(|text| text.lines().find_map(number));
-        before.unwrap_or(0) + u32::from(!self.excluded(cluster, facts, all).is_empty())
+        before.unwrap_or(0) + u32::from(self.excluded(cluster, facts, all).is_some())
     }
 
     /// What changes for the clients of an installed pooler.
@@ -99,8 +104,7 @@ impl Pooling {
         all: &BTreeMap<String, Facts>,
     ) -> Option<String> {
         let existing = existing_roles(cluster, all).unwrap_or_default();
-        let lost = Some(list(&self.excluded(cluster, facts, all)));
-        let lost = lost.filter(|it| !it.is_empty()).map(|it| format!("{it} can no longer log in on the pooled ports"));
+        let lost = self.excluded(cluster, facts, all).map(|it| format!("{it} can no longer log in on the pooled ports"));
         let mode = self.ends_transaction_pooling(facts).then(|| {
             let roles = self.roles.clone().unwrap_or_else(|| &existing | &declared_roles(cluster));
             format!(

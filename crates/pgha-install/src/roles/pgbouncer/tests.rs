@@ -543,6 +543,24 @@ fn a_pooler_restarts_once_for_each_exclusion_of_a_role() {
     }
 }
 
+#[test]
+fn without_a_leader_a_narrowed_list_counts_as_an_exclusion() {
+    let open = "[pooler]\nroles_trust_each_other = true\n";
+    for (before, after, excludes) in [
+        ("", "roles = ['app']", true),
+        ("roles = ['app', 'app2']", "roles = ['app2']", true),
+        ("roles = ['app', 'api']", "roles = ['app', 'api']", false),
+        ("roles = ['app']", "roles = ['app', 'api']", false),
+        ("roles = ['app']", "", false),
+    ] {
+        let mut all = running(&format!("{open}{before}"), &without_backport(DEBIAN_13), &[]);
+        all.get_mut("db").unwrap().agent.clear();
+        let files = files_with(&blueprint(&format!("{open}{after}")), 1, &all);
+        let ini = &files[&Instance::Write.config_file()];
+        assert_eq!(ini.contains("disconnected excluded roles: 1\n"), excludes, "{before} to {after}");
+    }
+}
+
 /// The role with which both processes of lb1 look up passwords.
 fn auth_user(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> String {
     let files = files_with(blueprint, 1, all);
