@@ -36,7 +36,7 @@ pub(crate) struct InitArgs {
     #[arg(help = "[NAME=][USER@]ADDRESS[:PORT], with an IP address or a DNS name, and the user and port for SSH")]
     hosts: Vec<HostArgument>,
 
-    /// Adopt the PostgreSQL or Patroni on this host: read it over SSH, and translate its configuration. Without HOST, in place
+    /// Adopt the PostgreSQL or Patroni on this host: read it over SSH, and translate its configuration. In place, unless every HOST is a new one
     #[arg(long, value_name = "SOURCE", value_hint = ValueHint::Hostname, conflicts_with = "database")]
     pub(crate) from: Vec<HostArgument>,
 
@@ -76,7 +76,7 @@ pub(crate) struct InitArgs {
     #[arg(long)]
     pooler: bool,
 
-    /// SSH user: root, or one with sudo [default: as for ssh]
+    /// SSH user: root, or one with sudo [default: the user of --from, or as for ssh]
     #[arg(long, value_name = "USER")]
     ssh_user: Option<String>,
 
@@ -102,12 +102,31 @@ impl InitArgs {
             virtual_ip: self.virtual_ip.as_deref(),
             name: self.name.as_deref(),
             postgres: self.postgres,
-            ssh_user: self.ssh_user.as_deref(),
+            ssh_user: self.ssh_user.as_deref().or_else(|| self.from.first()?.user.as_deref()),
             ssh_key: self.ssh_key.as_ref().map(anchored),
             known_hosts: self.ssh_known_hosts.as_ref().map(anchored),
             pooler: self.pooler,
             database: &self.database,
             clients: &self.clients,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Command, FromArgMatches as _};
+
+    use super::*;
+
+    #[test]
+    fn the_user_of_the_source_is_the_default_for_all_hosts() {
+        for (line, expected) in [
+            ("init --from ops@a b", Some("ops")),
+            ("init --from ops@a --ssh-user admin b", Some("admin")),
+            ("init --from a ops@b", None),
+        ] {
+            let matches = InitArgs::augment_args(Command::new("init")).get_matches_from(line.split(' '));
+            assert_eq!(InitArgs::from_arg_matches(&matches).unwrap().request().ssh_user, expected, "{line}");
         }
     }
 }

@@ -31,9 +31,15 @@ pub(crate) async fn run(context: &Context, mut request: Request<'_>, path: &Path
     let _closed = if context.options.read_only {
         io::stderr().write_all(note.as_bytes())
     } else {
-        io::stdout().write_all(summary(&request, &layout, path, &note).as_bytes())
+        let flag = if knows_all_keys(context, path, &text) { "" } else { " --accept-host-key" };
+        io::stdout().write_all(summary(&request, &layout, path, &note, flag).as_bytes())
     };
     Ok(outcome)
+}
+
+fn knows_all_keys(context: &Context, path: &Path, text: &str) -> bool {
+    let Ok(cluster) = pgha_inventory::load_without_files(path, text) else { return false };
+    context.trust(&cluster).is_ok_and(|trust| cluster.hosts.iter().all(|host| version::has_known_key(host, &trust)))
 }
 
 pub(crate) fn write(path: &Path, text: &str, is_plan: bool) -> Result<Outcome, CommandError> {
@@ -74,7 +80,7 @@ pub(crate) fn as_argument(path: &Path) -> String {
     shlex::try_quote(&argument).unwrap_or_default().into_owned()
 }
 
-fn summary(request: &Request<'_>, layout: &Layout<'_>, path: &Path, note: &str) -> String {
+fn summary(request: &Request<'_>, layout: &Layout<'_>, path: &Path, note: &str, flag: &str) -> String {
     let (file, version) = (path.to_string_lossy(), request.postgres.unwrap_or_default());
     let mut text = format!("Wrote {file}: cluster {}, PostgreSQL {version}\n\n", request.name());
     text.push_str(&layout.table());
@@ -84,7 +90,7 @@ fn summary(request: &Request<'_>, layout: &Layout<'_>, path: &Path, note: &str) 
     }
     let argument = as_argument(path);
     text.push_str(&format!(
-        "\nReview the file, then install the cluster (add --plan to preview):\n\n  pgha-install {argument} --accept-host-key\n"
+        "\nReview the file, then install the cluster (add --plan to preview):\n\n  pgha-install {argument}{flag}\n"
     ));
     text
 }

@@ -41,10 +41,14 @@ pub(super) async fn detect(context: &Context, cluster: &Cluster) -> Result<(PgVe
 
 /// A host whose key would be refused is not contacted, so a placeholder causes neither a delay nor a connection.
 fn may_log_in(host: &Host, trust: &Trust) -> bool {
+    trust.accept_unknown || has_known_key(host, trust)
+}
+
+pub(super) fn has_known_key(host: &Host, trust: &Trust) -> bool {
     let (address, port) = (host.address.to_string(), host.ssh.port);
     let names = [address.as_str(), host.name.as_str()];
     let is_known = |known: KnownHosts| !known.algorithms(&names, port).is_empty() || known.has_authority(&names, port);
-    trust.accept_unknown || KnownHosts::load(&trust.file).is_ok_and(is_known)
+    KnownHosts::load(&trust.file).is_ok_and(is_known)
 }
 
 fn initdb(host: &Host, version: PgVersion) -> String {

@@ -81,7 +81,7 @@ impl Discovery<'_> {
                 Err(error) => found.notes.add(
                     Kind::Blocker,
                     format!("a new host cannot be compared with the source: {}", headline(&error)),
-                    "make it reachable; `adopt` repeats the checks",
+                    "check its address and the login: --ssh-user and --ssh-key, or ssh.user and ssh.key in the inventory",
                 ),
             }
         }
@@ -100,6 +100,7 @@ impl Discovery<'_> {
         let session = self.context.log_in(alone, host).await?.map_err(|error| {
             let hint = error.hint().map(|hint| match error {
                 SshError::Unreachable { .. } => format!("{hint}. A managed service cannot be adopted: {LOGICAL}"),
+                SshError::Login { .. } => "name an account and its key with --ssh-user and --ssh-key".to_owned(),
                 _ => hint.to_owned(),
             });
             let (host, step) = (Some(host.name.to_string()), "connect".to_owned());
