@@ -25,6 +25,8 @@ impl<'a> ConnectionStrings<'a> {
         // Until an adoption is finished, the source may answer, which has no certificate of the cluster.
         let has_tls = cluster.tls != Tls::Off && cluster.adopt.is_none();
         let ca_file = if cluster.haproxy.is_local { CA_FILE.into() } else { blueprint.pki.file_for_clients() };
+        // A client resolves a relative path in its own working directory.
+        let ca_file = std::path::absolute(&ca_file).unwrap_or(ca_file);
         let ca_file = has_tls.then(|| percent_encoded(&ca_file.to_string_lossy()));
         Some(Self { cluster, database: example_database(cluster)?, ca_file })
     }

@@ -57,8 +57,10 @@ pub(crate) fn init_and_install(site: &Site<'_>) -> Result<String> {
     let statements = "CREATE TABLE packaged AS SELECT generate_series(1, 1000); SELECT count(*) FROM packaged";
     // The connection string names the CA by its path on the control node, which has no psql.
     let (client, ca) = (site.lab.host(DATABASES[0])?, as_operator(&host, "cat inventory.pki/ca.crt")?);
-    client.run(&format!("mkdir /tmp/inventory.pki && echo {} > /tmp/inventory.pki/ca.crt", pgha_lab::quote(&ca)))?;
-    let psql = format!("cd /tmp; read -r PGPASSWORD; export PGPASSWORD; psql -qAtw '{url}' -c '{statements}'");
+    let (_, ca_file) = url.split_once("sslrootcert=").with_context(|| format!("{url} names no CA"))?;
+    ensure!(ca_file.starts_with('/'), "{url} works in only one directory");
+    client.run(&format!("echo {} | install -D -m 644 /dev/stdin {ca_file}", pgha_lab::quote(&ca)))?;
+    let psql = format!("read -r PGPASSWORD; export PGPASSWORD; psql -qAtw '{url}' -c '{statements}'");
     let rows = feed(&client, &psql, &password)?;
     ensure!(rows.code == Some(0) && rows.text.lines().next() == Some("1000"), "writing to {url}: {}", rows.text);
     Ok(format!("1000 rows written to {url}"))

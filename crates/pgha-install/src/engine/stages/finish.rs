@@ -1,6 +1,8 @@
 //! Ends a successful run with its summary and the connection details.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+use pgha_inventory::model::Cluster;
 
 use super::hosts::Hosts;
 use crate::credentials::secrets::written_key;
@@ -27,7 +29,7 @@ pub(crate) fn finish_without_summary(hosts: &Hosts<'_>, changes: usize) -> Outco
 }
 
 /// How to connect to the cluster and inspect it.
-fn next_steps(blueprint: &Blueprint, facts: &BTreeMap<String, Facts>) -> Vec<String> {
+pub(crate) fn next_steps(blueprint: &Blueprint, facts: &BTreeMap<String, Facts>) -> Vec<String> {
     let cluster = &blueprint.cluster;
     if cluster.hosts.is_empty() {
         return Vec::new();
@@ -43,8 +45,44 @@ fn next_steps(blueprint: &Blueprint, facts: &BTreeMap<String, Facts>) -> Vec<Str
             let file = blueprint.secrets.path().display();
             lines.push(("Password", format!("{} in {file}", written_key(&database.owner))));
         }
+        lines.extend(other_logins(cluster).map(|it| ("Other logins", format!("{it} (substitute them above)"))));
     }
     lines.extend(roles.iter().flat_map(|role| role.reporting().next_steps(blueprint, facts)));
     let lines = lines.into_iter().map(|(label, text)| format!("  {label:12} {text}"));
     [String::new()].into_iter().chain(lines).collect()
+}
+
+/// The inventory's roles and their databases, except the pair in the connection strings.
+fn other_logins(cluster: &Cluster) -> Option<String> {
+    const SHOWN: usize = 6;
+    let mut logins = BTreeSet::new();
+    for database in &cluster.databases {
+        logins.extend(database.options.grantees.keys().chain([&database.owner]).map(|role| (role, &database.name)));
+    }
+    for role in &cluster.roles {
+        logins.extend(role.databases.iter().map(|database| (&role.name, database)));
+    }
+    logins.retain(|(name, _)| cluster.roles.iter().all(|role| role.name != **name || role.logs_in()));
+    let first = cluster.databases.first()?;
+    logins.remove(&(&first.owner, &first.name));
+    let shown =
+        logins.iter().take(SHOWN).map(|(role, name)| format!("{}@…/{}", uri_component(role), uri_component(name)));
+    let more = (logins.len() > SHOWN).then(|| format!("and {} more", logins.len() - SHOWN));
+    shown.chain(more).reduce(|first, second| format!("{first}, {second}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_further_login_is_listed_with_its_database() {
+        let host = "hosts = [{ name = 'db', address = '10.0.0.9', roles = ['postgres', 'zookeeper', 'archive'] }]";
+        let logins = |keys: &str| other_logins(&pgha_inventory::parse("t", &format!("{host}\n{keys}")).unwrap());
+        assert_eq!(logins(""), None);
+        let keys = "roles = [{ name = 'api' }, { name = 'staff', login = false }]\n\
+                    databases = [{ name = 'app', owner = 'app' }, \
+                    { name = 'shop', owner = 'app', writers = ['api'], readers = ['staff'] }]";
+        assert_eq!(logins(keys).as_deref(), Some("api@…/shop, app@…/shop"));
+    }
 }
