@@ -68,7 +68,7 @@ fn each_number_of_hosts_has_its_layout_and_warnings() {
 fn the_next_command_accepts_host_keys_only_if_one_is_unknown() {
     let known = tempfile::NamedTempFile::new().unwrap();
     let key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIFxrE4pwpsbPnq9jaTItljR8RIeV7A3icu+N97eQeAHH";
-    std::fs::write(known.path(), format!("192.0.2.1 {key}\n")).unwrap();
+    fs::write(known.path(), format!("192.0.2.1 {key}\n")).unwrap();
     for (hosts, flag) in [("192.0.2.1", ""), ("192.0.2.1 192.0.2.2", " --accept-host-key")] {
         let (_, output) = init(&format!("--postgres 15 --ssh-known-hosts {} {hosts}", known.path().display()));
         assert!(output.ends_with(&format!("pgha-install inventory.toml{flag}\n")), "{output}");

@@ -25,12 +25,31 @@ pub(crate) async fn begin_apply<'a>(
     facts: &'a BTreeMap<String, Facts>,
     plan: &'a Plan,
 ) -> Result<Run<'a>, Outcome> {
+    Box::pin(prepare(hosts, facts, plan, true)).await
+}
+
+/// The same for the rest of a plan that the run log already has.
+pub(crate) async fn continue_apply<'a>(
+    hosts: &'a Hosts<'a>,
+    facts: &'a BTreeMap<String, Facts>,
+    plan: &'a Plan,
+) -> Result<Run<'a>, Outcome> {
+    Box::pin(prepare(hosts, facts, plan, false)).await
+}
+
+async fn prepare<'a>(
+    hosts: &'a Hosts<'a>,
+    facts: &'a BTreeMap<String, Facts>,
+    plan: &'a Plan,
+    is_new_run: bool,
+) -> Result<Run<'a>, Outcome> {
     let Hosts { blueprint, options, reporter, ref remotes, .. } = *hosts;
     save_credentials(blueprint, plan).map_err(|cause| {
         hosts.fail(Failure { host: None, step: "save the secrets file".to_owned(), cause, hint: None })
     })?;
     let entry = run_log::entry(options.operator, options.verb);
-    hosts.require_all(join_all(remotes.iter().map(|remote| record_start(remote, blueprint, plan, &entry))).await)?;
+    let logged = is_new_run.then_some(&entry);
+    hosts.require_all(join_all(remotes.iter().map(|remote| record_start(remote, blueprint, plan, logged))).await)?;
     Box::pin(history::record(hosts, facts, &entry)).await?;
     let RunOptions { interrupt, operator: owner, force, recreates, acceptance, .. } = options;
     Ok(Run {
@@ -62,13 +81,18 @@ async fn record_start(
     remote: &Remote<'_>,
     blueprint: &Blueprint,
     plan: &Plan,
-    entry: &RunRecord,
+    entry: Option<&RunRecord>,
 ) -> Result<(), Failure> {
     let changes = plan.changes_on(&remote.name());
     if changes == 0 {
         return Ok(());
     }
-    let logged = remote.run_checked("record the start of the run", &run_log::append_command(entry, changes)).await;
+    let logged = match entry {
+        Some(entry) => {
+            remote.run_checked("record the start of the run", &run_log::append_command(entry, changes)).await
+        }
+        None => Ok(()),
+    };
     // A host may be leaving because its disk has failed.
     if blueprint.leaving.has(remote.host) {
         return Ok(());

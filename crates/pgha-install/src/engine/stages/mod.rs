@@ -25,13 +25,13 @@ mod requests;
 mod sources;
 mod versions;
 
-pub(crate) use apply::begin_apply;
+pub(crate) use apply::{begin_apply, continue_apply};
 pub(crate) use backups::{require_other_copies, single_copies};
 pub(crate) use catalog::{add_catalog, read_catalog};
 pub(crate) use confirm::Confirmation;
 pub(crate) use connect::{connect, disconnect, lock};
 pub(crate) use differences::list_differences;
-pub(crate) use finish::{finish, finish_without_summary};
+pub(crate) use finish::{finish, finish_without_summary, next_steps};
 pub(crate) use gather::{gather, gather_reachable, inspect};
 pub(crate) use history::{outdated_inventory, require_current_databases};
 pub(crate) use hosts::{Hosts, RunOptions};

@@ -33,8 +33,8 @@ pub(super) async fn verify_balancer(
             if has_standbys { "the standbys" } else { "the primary" }
         ));
     } else if cluster.keeps_superuser_password() && check_read_port(primary, balancer.host, cluster).await? {
-        // An adopted cluster has no role for a test login.
-        run.verified(format!("{} routes reads (port {})", balancer.name(), ports.read_port));
+        let why = "writes are not tested, because pgha has no application's password";
+        run.verified(format!("{} routes reads (port {}); {why}", balancer.name(), ports.read_port));
     }
     Ok(())
 }

@@ -11,7 +11,7 @@ use pgha_ssh::SshError;
 use tokio::sync::Mutex;
 
 use super::engine::Engine;
-use super::hosts::in_place::Beside;
+use super::hosts::in_place::{Beside, Tally};
 use super::hosts::ssh::{self, Ssh};
 use super::runs;
 use super::setup::Setup;
@@ -126,7 +126,8 @@ impl Run<'_> {
             return Err(Outcome::Failed);
         }
         let members = members(hosts, self.adoption, &facts).map_err(|failure| hosts.fail(failure))?;
-        let (beside, remotes) = (Beside::new(hosts, self.adoption, &members), &hosts.remotes);
+        let tally = Tally::default();
+        let (beside, remotes) = (Beside::new(hosts, self.adoption, &members, &tally), &hosts.remotes);
         let steps = match Box::pin(self.reach_goal(hosts.reporter, &members, remotes, remotes, Some(beside))).await {
             Ok(Outcome::Done(steps)) if self.goal != Goal::Finish => steps,
             Ok(outcome) | Err(CommandError::Stopped(outcome)) => return Ok(outcome),
@@ -136,11 +137,16 @@ impl Run<'_> {
             }
         };
         let next = if self.goal == Goal::Cutover {
-            "pgha serves. `pgha-install adopt INVENTORY` returns with --back, and ends with --finish."
+            let advice = [
+                "",
+                "A server's own address and port do not follow the primary: move the applications to the strings above.",
+                "pgha has the primary. Go on with --finish, or return with --back, which stops pgha's balancers.",
+            ];
+            [stages::next_steps(hosts.blueprint, &facts), advice.map(str::to_owned).into()].concat()
         } else {
-            "The source serves. `pgha-install adopt INVENTORY --cutover` gives it to pgha."
+            vec!["The source has the primary. --cutover makes the remaining changes and moves it to pgha.".to_owned()]
         };
-        hosts.report_finished(steps, vec![next.to_owned()]);
+        hosts.report_finished(tally.made().unwrap_or(steps), next);
         Ok(if hosts.all_reachable() { Outcome::Done(steps) } else { Outcome::Partly })
     }
 

@@ -104,7 +104,8 @@ impl Pooling {
         all: &BTreeMap<String, Facts>,
     ) -> Option<String> {
         let existing = existing_roles(cluster, all).unwrap_or_default();
-        let lost = self.excluded(cluster, facts, all).map(|it| format!("{it} can no longer log in on the pooled ports"));
+        let lost =
+            self.excluded(cluster, facts, all).map(|it| format!("{it} can no longer log in on the pooled ports"));
         let mode = self.ends_transaction_pooling(facts).then(|| {
             let roles = self.roles.clone().unwrap_or_else(|| &existing | &declared_roles(cluster));
             format!(

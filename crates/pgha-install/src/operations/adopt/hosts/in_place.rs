@@ -12,7 +12,7 @@ use pgha_inventory::model::{REST_PORT, ZOOKEEPER_PORT};
 use pgha_inventory::{Adoption, SourceHost, unsuitable};
 
 use crate::engine::apply::sequence::{apply_and_verify, in_parallel, open_firewalls};
-use crate::engine::apply::{SETTLE, write_manifest_early};
+use crate::engine::apply::{Run, SETTLE, write_manifest_early};
 use crate::engine::gates::await_healthy;
 use crate::engine::outcome::Outcome;
 use crate::engine::plan::{HostPlan, Item, Plan, planned};
@@ -38,6 +38,21 @@ use crate::roles::{Phase, zookeeper};
 
 type AllFacts = BTreeMap<String, Facts>;
 
+/// The changes of one command. Each of its jobs plans again what the earlier ones have left, so only the first plan counts.
+#[derive(Default)]
+pub(in crate::operations::adopt) struct Tally {
+    planned: Cell<Option<usize>>,
+    /// Those that wait for the cutover.
+    deferred: Cell<usize>,
+}
+
+impl Tally {
+    /// `None` if the command has applied no plan.
+    pub(crate) fn made(&self) -> Option<usize> {
+        Some(self.planned.get()?.saturating_sub(self.deferred.get()))
+    }
+}
+
 pub(in crate::operations::adopt) struct Beside<'a> {
     hosts: &'a Hosts<'a>,
     adoption: &'a Adoption,
@@ -45,6 +60,7 @@ pub(in crate::operations::adopt) struct Beside<'a> {
     /// The plan that [`Self::check`] has shown.
     installation: RefCell<Option<(AllFacts, Plan)>>,
     has_started_backup: Cell<bool>,
+    tally: &'a Tally,
 }
 
 impl<'a> Beside<'a> {
@@ -52,8 +68,9 @@ impl<'a> Beside<'a> {
         hosts: &'a Hosts<'a>,
         adoption: &'a Adoption,
         members: &'a [(&'a Remote<'a>, adopt::Server)],
+        tally: &'a Tally,
     ) -> Self {
-        Self { hosts, adoption, members, installation: RefCell::default(), has_started_backup: Cell::new(false) }
+        Self { hosts, adoption, members, installation: RefCell::default(), has_started_backup: Cell::new(false), tally }
     }
 
     /// Refuses whatever would disturb the source, and shows the plan of the installation. Changes nothing.
@@ -122,13 +139,23 @@ impl<'a> Beside<'a> {
         Ok((facts, plan))
     }
 
+    async fn begin<'r>(&'r self, facts: &'r AllFacts, plan: &'r Plan) -> Result<Run<'r>, Outcome> {
+        if self.tally.planned.get().is_some_and(|changes| changes > 0) {
+            return stages::continue_apply(self.hosts, facts, plan).await;
+        }
+        self.tally.planned.set(Some(plan.changes()));
+        stages::begin_apply(self.hosts, facts, plan).await
+    }
+
     async fn install(&self) -> Result<(), Outcome> {
         let (facts, plan) = match self.installation.take() {
             Some(shown) => shown,
             None => Box::pin(self.plan_installation()).await?,
         };
         let fail = |failure| self.hosts.fail(failure);
-        let run = stages::begin_apply(self.hosts, &facts, &plan).await?;
+        let run = self.begin(&facts, &plan).await?;
+        let items = plan.hosts.iter().flat_map(|host| &host.items);
+        self.tally.deferred.set(items.filter(|item| item.phase > Phase::Ensemble).count());
         let work = run.work(&plan.hosts.iter().collect::<Vec<_>>());
         Box::pin(open_firewalls(&run)).await?;
         Box::pin(in_parallel(&run, &work, &[Phase::Prepare, Phase::Ensemble])).await?;
@@ -139,7 +166,7 @@ impl<'a> Beside<'a> {
     async fn start_services(&self) -> Result<(), Outcome> {
         let (hosts, facts) = (self.hosts, self.gather().await?);
         let plan = stages::plan(hosts, &facts)?;
-        let run = stages::begin_apply(hosts, &facts, &plan).await?;
+        let run = self.begin(&facts, &plan).await?;
         let mut work = run.work(&plan.hosts.iter().collect::<Vec<_>>());
         Box::pin(in_parallel(&run, &work, &[Phase::Services])).await?;
         // This only enables these agents and guards: their condition does not hold yet.
@@ -157,7 +184,8 @@ impl<'a> Beside<'a> {
         let mut plan = stages::plan(hosts, &facts)?;
         stages::show_plan(hosts, &facts, &mut plan).await?;
         Confirmation::new(confirm).require(hosts, &facts, &plan)?;
-        let run = stages::begin_apply(hosts, &facts, &plan).await?;
+        let run = self.begin(&facts, &plan).await?;
+        self.tally.deferred.set(0);
         // The plan has not started them, so its own gate would allow only a few seconds.
         for (remote, _) in self.sources() {
             run.member(remote, false).await.map_err(|failure| hosts.fail(failure))?;

@@ -12,6 +12,11 @@ pub(super) fn note(survey: &Survey, primary: &ServerFacts, in_place: bool, notes
     let postgres = &primary.postgres;
     for (applies, what, remedy) in [
         (
+            in_place,
+            "a server's own address and port do not follow the primary after a switchover or failover",
+            "move the applications to the connection string that `adopt --cutover` prints",
+        ),
+        (
             true,
             "PostgreSQL logs to the journal, and parameters that the source does not set get pgha's defaults",
             "see docs/reference/defaults.md",

@@ -49,8 +49,12 @@ pub(super) fn new_host() -> Platform {
 
 pub(super) fn init(servers: Vec<ServerFacts>, new_host: Option<Platform>) -> (Cluster, Translation) {
     let hosts: Vec<HostArgument> = new_host.iter().map(|_| "192.0.2.11".parse().unwrap()).collect();
+    init_with(servers, &hosts, new_host)
+}
+
+fn init_with(servers: Vec<ServerFacts>, hosts: &[HostArgument], new_host: Option<Platform>) -> (Cluster, Translation) {
     let request = Request {
-        hosts: &hosts,
+        hosts,
         app_hosts: &[],
         virtual_ip: None,
         name: None,
@@ -64,7 +68,7 @@ pub(super) fn init(servers: Vec<ServerFacts>, new_host: Option<Platform>) -> (Cl
     };
     let found = Found {
         servers: (1..9).map(|it| format!("admin@192.0.2.{it}").parse::<HostArgument>().unwrap()).zip(servers).collect(),
-        platforms: hosts.iter().map(|it| it.address.clone()).zip(new_host).collect(),
+        platforms: hosts.iter().map(|it| it.address.clone()).zip(new_host.into_iter().cycle()).collect(),
         ..Found::default()
     };
     let translation = translate(&request, found).unwrap();
@@ -158,6 +162,14 @@ fn patroni_is_translated_in_place() {
         assert!(notes(&translation, Kind::Untranslated).contains(omitted), "{omitted}");
     }
     assert!(notes(&init(vec![leader], None).1, Kind::Blocker).contains("member pg-2"));
+}
+
+#[test]
+fn a_source_among_the_hosts_is_adopted_in_place_with_further_members() {
+    let hosts = ["192.0.2.1", "192.0.2.2", "192.0.2.3"].map(|it| it.parse::<HostArgument>().unwrap());
+    let (cluster, translation) = init_with(vec![debian()], &hosts, Some(new_host()));
+    assert_eq!((cluster.adoption_in_place().unwrap().hosts.len(), cluster.members().count()), (1, 3));
+    assert!(translation.summary.contains("in place"), "{}", translation.summary);
 }
 
 #[test]
@@ -266,7 +278,7 @@ fn what_loses_the_primary_with_patroni_is_named_in_place() {
     for host in [None, Some(new_host())] {
         let in_place = host.is_none();
         let differences = notes(&init(vec![leader.clone()], host).1, Kind::Difference);
-        for expected in ["confd on", "vip-manager on", "Consul service on", "127.0.0.1:25721"] {
+        for expected in ["confd on", "vip-manager on", "Consul service on", "127.0.0.1:25721", "own address and port"] {
             assert_eq!(differences.contains(expected), in_place, "{expected}: {differences}");
         }
     }
