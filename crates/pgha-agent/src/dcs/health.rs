@@ -20,9 +20,12 @@ pub(crate) struct Health {
 }
 
 impl Health {
-    /// The state for an observation. A server that misses one status request may only be busy.
+    /// The state for an observation. A server that misses one status request may only be busy, unless no server has
+    /// a quorum: the last one notices that after the others have gone.
     pub(crate) fn observed(&self) -> Ensemble {
-        let serves = |status: &ServerStatus| status.misses < 2 || status.connected;
+        let is_down = |status: &ServerStatus| matches!(status.state, ServerState::Idle | ServerState::Unreachable(_));
+        let has_quorum = !self.servers.iter().all(is_down);
+        let serves = |status: &ServerStatus| (has_quorum && status.misses < 2) || status.connected;
         let servers = self.servers.iter().map(|status| (status.address.clone(), serves(status))).collect();
         Ensemble { servers, slowest: self.slowest }
     }
@@ -116,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_is_late_once_is_not_lost() {
+    fn a_server_that_is_late_once_is_lost_only_without_a_quorum() {
         let status = |misses, connected| ServerStatus {
             address: "zk1:2181".to_owned(),
             state: ServerState::Idle,
@@ -125,10 +128,13 @@ mod tests {
             connected,
             is_local: false,
         };
-        let serves = |status| {
-            let health = Health { servers: [status].into(), slowest: Millis(0) };
+        let beside = |state, first| {
+            let other = ServerStatus { address: "zk2:2181".to_owned(), state, ..status(0, false) };
+            let health = Health { servers: [first, other].into(), slowest: Millis(0) };
             health.observed().servers["zk1:2181"]
         };
+        assert!(!beside(ServerState::Unreachable("refused".to_owned()), status(1, false)));
+        let serves = |first| beside(ServerState::Serves(None), first);
         assert!(serves(status(1, false)) && !serves(status(2, false)));
         assert!(serves(status(2, true)), "it does what it is there for");
     }

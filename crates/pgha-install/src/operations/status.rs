@@ -1,5 +1,6 @@
 //! `pgha-install status`: shows the state of each host, and its differences from the inventory.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::{OptionFuture, join_all, join4};
@@ -18,6 +19,7 @@ use crate::engine::site::agents::{SiteAgents, SiteHosts};
 use crate::engine::{measurements, stages};
 use crate::host::agent::Agent;
 use crate::host::facts::Facts;
+use crate::host::manifest::Manifest;
 use crate::host::remote::Remote;
 use crate::host::run_log;
 use crate::operations::restore::copy;
@@ -67,7 +69,8 @@ pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
             status
         };
         let statuses: Vec<HostStatus> = blueprint.cluster.hosts.iter().map(status).collect();
-        let mut warnings = preflight::warnings(&blueprint, &facts);
+        let mut warnings: Vec<String> =
+            lost_quorum(&facts).into_iter().chain(preflight::warnings(&blueprint, &facts)).collect();
         let outdated = stages::outdated_inventory(&blueprint, hosts.options, &facts);
         let problems = database.dropped.iter().map(SqlObject::loss).chain(outdated);
         warnings.extend(problems.map(|problem| problem.to_string()));
@@ -99,6 +102,16 @@ pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
         Ok(if is_healthy { Outcome::Done(0) } else { Outcome::SomeFailed })
     });
     Box::pin(run).await
+}
+
+/// Not a preflight warning, which `recover` itself would print.
+fn lost_quorum(all: &BTreeMap<String, Facts>) -> Option<String> {
+    let is_installed = all.values().any(|facts| Manifest::of(facts).is_some());
+    (is_installed && all.values().all(|facts| facts.ensemble.is_none())).then(|| {
+        "no reachable ZooKeeper server has a quorum, so no primary can be elected: bring the missing servers back or, if \
+         most are permanently lost, run `pgha-install recover` (see docs/guides/disaster-recovery.md)"
+            .to_owned()
+    })
 }
 
 /// The restore tests that a member's agent knows of; none if it does not answer.
@@ -167,8 +180,22 @@ mod tests {
     use pgha_core::wire::rest::FindingView;
 
     use super::*;
-    use crate::host::facts::UnitFact;
+    use crate::host::ensemble::Ensemble;
+    use crate::host::facts::{FileFact, UnitFact};
+    use crate::host::manifest;
     use crate::output::status::table;
+
+    #[test]
+    fn an_installation_without_a_quorum_gets_the_next_step() {
+        let text = Some(r#"{ "installation": "i", "cluster": "t", "resources": {} }"#.to_owned());
+        let files = [(manifest::PATH.to_owned(), FileFact { text, ..FileFact::default() })].into();
+        let installed = Facts { files, ..Facts::default() };
+        let ensemble = Ensemble::read("server.1=10.0.0.1:2888:3888:participant;2181\nversion=1");
+        let note = |facts: Facts| lost_quorum(&[("db1".to_owned(), facts)].into());
+        assert_eq!(note(Facts::default()), None);
+        assert_eq!(note(Facts { ensemble, ..installed.clone() }), None);
+        assert!(note(installed).unwrap().contains("`pgha-install recover`"));
+    }
 
     #[test]
     fn only_findings_that_endanger_a_recovery_or_stop_applications_need_attention() {
@@ -208,8 +235,7 @@ mod tests {
         let cluster = pgha_inventory::parse("t", &format!("hosts = [{hosts}]")).unwrap();
         let until = Some("2027-01-31 12:00:00Z".to_owned());
         let mut facts = Facts { zookeeper_followers: Some(0), certified_until: until, ..Facts::default() };
-        facts.ensemble =
-            crate::host::ensemble::Ensemble::read("server.1=10.0.0.1:2888:3888:participant;2181\nversion=1");
+        facts.ensemble = Ensemble::read("server.1=10.0.0.1:2888:3888:participant;2181\nversion=1");
         facts.agent.insert("primary".to_owned(), 200);
         facts.units.insert("pgha-pgbackrest.service".to_owned(), UnitFact::default());
         let known = HostStatus::of(&cluster, &cluster.hosts[0], Some(&facts), None);

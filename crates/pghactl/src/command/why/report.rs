@@ -17,6 +17,9 @@ const LISTED_DISTURBANCES: usize = 6;
 /// and none that is older than this.
 const RECENT: SignedDuration = SignedDuration::from_hours(24);
 
+const NO_QUORUM: &str = "  hint: no primary can be elected without a quorum: bring the missing ZooKeeper servers back or, if \
+                         most are permanently lost, run `pgha-install recover` (docs/guides/disaster-recovery.md)";
+
 /// What is known of one member.
 pub(super) enum State<'a> {
     Answered(&'a PghaStatus),
@@ -130,8 +133,12 @@ impl Report<'_> {
         }
         let from =
             |names: &[&str]| if views.len() == 1 { String::new() } else { format!(", from {}", names.join(", ")) };
-        let lines: Vec<String> =
+        let mut lines: Vec<String> =
             views.iter().map(|(view, names)| format!("ZooKeeper{}: {view}", from(names))).collect();
+        let mut servers = self.answers().filter_map(|it| it.zookeeper.as_ref()).flat_map(|view| &view.servers);
+        if !lines.is_empty() && servers.all(|it| matches!(it.state, ServerHealth::Idle | ServerHealth::Unreachable)) {
+            lines.push(NO_QUORUM.to_owned());
+        }
         lines.join("\n")
     }
 
@@ -298,6 +305,15 @@ mod tests {
                    ZooKeeper, from db1: 1 of 1 servers available\n\n\
                    ! db1, db2: fsync = off: risky (weak_setting, for 3 min 20 s)\n  hint: reset it";
         assert!(text.ends_with(end), "{text}");
+    }
+
+    #[test]
+    fn a_lost_quorum_comes_with_the_next_step() {
+        let servers =
+            json!([{"address": "zk1:2281", "state": "idle"}, {"address": "zk2:2281", "state": "unreachable"}]);
+        let view = json!({"zookeeper": {"servers": servers, "slowest_ms": 0, "margin_ms": 1}});
+        let text = text(vec![State::Answered(&status("db2", "silent_waiting", &view))], &members(), false);
+        assert!(text.ends_with(&format!("zk2:2281 is unreachable (no response)\n{NO_QUORUM}")), "{text}");
     }
 
     #[test]
