@@ -127,7 +127,9 @@ pub(crate) fn archive(site: &Site<'_>) -> Result<String> {
     let host = format!("\n[[hosts]]\nname = '{NEW_ARCHIVE}'\naddress = '{address}'\nroles = ['haproxy', 'archive']\n");
     fs::write(site.inventory(), text + &host)?;
     let begun = new.run("date +%Y%m%d-%H%M%S")?;
-    expect(&site.order("recover", &lost)?, 0, &[NO_LOSS]).with_context(|| diagnosis(site))?;
+    let run = site.order("recover", &lost)?;
+    expect(&run, 0, &[NO_LOSS, "ALL BACKUPS"]).with_context(|| diagnosis(site))?;
+    ensure!(!run.text.contains("the listing of the archive"), "it waits for a lost archive:\n{}", run.text);
     expect(&site.install(&site.inventory(), &["--plan", "--check"])?, 0, &[])?;
     until("the end of the backups", Duration::from_secs(180), || {
         let states = new.exec("systemctl is-active pgha-backup.service pgha-backup-full.service")?.stdout;
@@ -171,7 +173,8 @@ fn survive(site: &Site<'_>, pick: fn(Complete) -> String, verdict: &str, case: C
         expect(&site.order("recover", &lost)?, 0, &["resuming the interrupted"])?;
     } else {
         let run = site.order("recover", &lost)?;
-        expect(&run, 0, &[verdict])?;
+        expect(&run, 0, &[verdict, "waiting: the listing of the archive", "Clients keep their ca.crt"])?;
+        ensure!(!run.text.contains("pghactl failover"), "it asks for its own next step:\n{}", run.text);
         ensure!(run.text.contains("strict mode stays on") == (case == Case::Strict), "strict mode:\n{}", run.text);
     }
     match case {

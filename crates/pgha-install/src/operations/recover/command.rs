@@ -147,6 +147,9 @@ impl Workflow for Recovery<'_> {
 
 /// The hosts whose SSH server answers, even if it refuses the login.
 async fn answering<'a>(context: &Context, cluster: &Cluster, lost: &'a [Host]) -> Result<Vec<&'a Host>, CommandError> {
+    context.remark(
+        "checking that the lost hosts do not answer over SSH, which lasts until the connections time out".to_owned(),
+    );
     let logins = join_all(lost.iter().map(|host| context.log_in(cluster, host))).await;
     let mut answering = Vec::new();
     for (host, login) in lost.iter().zip(logins) {

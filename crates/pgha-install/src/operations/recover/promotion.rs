@@ -19,6 +19,7 @@ use crate::output::event::Failure;
 use crate::roles::postgres::names::{AGENT_UNIT, PGHACTL};
 
 const STEP: &str = "choose the primary";
+const UNREPLAYED: &str = "it has not read all of its WAL yet";
 const SCHEDULE: Schedule = Schedule::timeout(Duration::from_secs(120), Duration::from_secs(1));
 /// The agent ends a failover request that makes no progress much sooner.
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -106,12 +107,18 @@ pub(super) async fn ensure_primary(
             return Ok(Verdict::Passed(None));
         }
         let mut reasons = Vec::new();
-        for (member, answer) in members.iter().zip(&answers) {
+        // The reason of one that waits asks for the lost members, and for the failover that follows here.
+        for ((member, answer), _) in members.iter().zip(&answers).zip(&now).filter(|(_, it)| !it.waits) {
             let reason = answer.as_ref().map_or("the agent does not answer", |it| it.reason.as_str());
             hosts.report_wait(member, STEP, reason);
             reasons.push(format!("{}: {reason}", member.name()));
         }
         if named.is_none() && members.len() > 1 {
+            let replaying = members.iter().zip(&now).filter(|(_, it)| it.waits && !it.is_complete);
+            for (member, _) in replaying {
+                hosts.report_wait(member, STEP, UNREPLAYED);
+                reasons.push(format!("{}: {UNREPLAYED}", member.name()));
+            }
             for (member, standing) in members.iter().zip(&mut now).filter(|(_, it)| it.is_complete) {
                 let replayed = survey::replayed(member, &hosts.blueprint.cluster).await?;
                 reasons.extend(replayed.as_ref().err().map(|why| format!("{}: {why}", member.name())));

@@ -20,9 +20,10 @@ use crate::host::lost_hosts::{self, LostHosts};
 use crate::host::manifest::Manifest;
 use crate::host::operation::{Access, Operation, WriteFile};
 use crate::host::remote::Remote;
-use crate::output::event::Failure;
+use crate::output::event::{Event, Failure};
 use crate::resource::{Change, ChangeKind};
 use crate::roles::cluster_settings::strict;
+use crate::roles::only_copies;
 use crate::roles::zookeeper::retirement;
 
 const RETIRE: &str = "set the old ZooKeeper data aside";
@@ -47,7 +48,7 @@ pub(crate) async fn retire_ensemble(
     if keeps_backups {
         stages::require_other_copies(hosts, &all).await?;
     }
-    let mut dangers = consequences(hosts, &all, &names, candidate).await?;
+    let mut dangers = consequences(hosts, &all, lost, &names, candidate).await?;
     all.values_mut().for_each(retirement::anticipate);
     let mut plan = checked_plan(hosts, &all)?;
     if hosts.options.read_only {
@@ -91,6 +92,7 @@ async fn refusals(
     answering: &[&Host],
 ) -> Vec<Failure> {
     let port = hosts.blueprint.cluster.port;
+    hosts.reporter.report(&Event::Waiting { what: "any answer of the lost hosts to the survivors".to_owned() });
     let probes =
         hosts.remotes.iter().flat_map(|remote| lost.iter().map(move |host| survey::require_silent(remote, host, port)));
     let mut failures: Vec<Failure> = join_all(probes).await.into_iter().filter_map(Result::err).collect();
@@ -110,7 +112,8 @@ async fn refusals(
 async fn consequences(
     hosts: &Hosts<'_>,
     all: &BTreeMap<String, Facts>,
-    lost: &str,
+    lost: &[Host],
+    names: &str,
     candidate: Option<&str>,
 ) -> Result<Vec<String>, Outcome> {
     let members = || hosts.members();
@@ -118,15 +121,24 @@ async fn consequences(
     for survivor in &survivors {
         hosts.remark(survivor.to_string());
     }
-    let archived = match members().next() {
+    // A listing would only wait for the lost hosts.
+    let is_archive_lost = only_copies::are_all_on(lost, all);
+    let archived = match members().next().filter(|_| !is_archive_lost) {
         Some(member) => survey::archive(hosts, member).await,
         None => None,
     };
     let mut dangers = vec![
         loss(&survivors, archived, candidate),
-        format!("{lost} must be powered off: lost hosts that run and cannot reach a survivor elect a second primary"),
-        "ZooKeeper gets a new, empty ensemble and a new CA, which pgha generates; this cannot be undone".to_owned(),
+        format!("{names} must be powered off: lost hosts that run and cannot reach a survivor elect a second primary"),
+        "ZooKeeper gets a new, empty ensemble and new certificates; this cannot be undone. Clients keep their ca.crt"
+            .to_owned(),
     ];
+    if is_archive_lost {
+        dangers.push(
+            "ALL BACKUPS AND ARCHIVED WAL ARE ON THE LOST HOSTS: point-in-time recovery starts over with the next backup"
+                .to_owned(),
+        );
+    }
     if hosts.blueprint.cluster.adoption_to_new_hosts().is_some() && !are_standby_site(&survivors) {
         dangers.push(
             "the source must have no primary: survivors that missed `adopt --back` start a second one".to_owned(),

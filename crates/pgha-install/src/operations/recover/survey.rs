@@ -18,7 +18,7 @@ use crate::host::manifest::Manifest;
 use crate::host::remote::Remote;
 use crate::host::scripts::OPEN_PORTS;
 use crate::host::sql::Psql;
-use crate::output::event::Failure;
+use crate::output::event::{Event, Failure};
 
 pub(super) const STEP: &str = "check";
 /// Names the lost hosts from the retirement of the old ensemble until the cluster works again.
@@ -90,8 +90,10 @@ pub(super) async fn survivor(member: &Remote<'_>, all: &BTreeMap<String, Facts>)
     })
 }
 
-/// Reports the end of the archive as `member` sees it, and returns its highest timeline. The archive may be lost too.
+/// Reports the end of the archive as `member` sees it, and returns its highest timeline. A part of it may be lost too.
 pub(super) async fn archive(hosts: &Hosts<'_>, member: &Remote<'_>) -> Option<Timeline> {
+    let what = format!("the listing of the archive, for up to {} s if a repository is down", TIMEOUT.as_secs());
+    hosts.reporter.report(&Event::Waiting { what });
     let mut agent = Agent::new(&member.session, TIMEOUT);
     let reply = tokio::time::timeout(TIMEOUT, agent.query(Client::backups)).await;
     let catalog = reply.ok().and_then(|reply| reply.ok()?.answer()).map(|backups| backups.catalog);

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 use pgha_core::restore::{Catalog, Repository, format_time};
 use pgha_core::types::lsn::{Lsn, Timeline};
+use pgha_inventory::model::Host;
 
-use super::repository::{describe, own_number};
+use super::repository::{describe, installed_value, own_number, settings};
 use crate::host::facts::Facts;
 use crate::host::manifest::Manifest;
 use crate::roles::blueprint::Blueprint;
@@ -33,6 +34,16 @@ pub(crate) fn retiring<'a>(blueprint: &Blueprint, all: &'a BTreeMap<String, Fact
         is_ours && !stays && (leaves || own_number(facts).is_some())
     };
     all.iter().map(|(name, facts)| (name.as_str(), facts)).filter(is_retiring).collect()
+}
+
+/// Whether the installed configurations have repositories, and all of them are on the `lost` hosts.
+pub(crate) fn are_all_on(lost: &[Host], all: &BTreeMap<String, Facts>) -> bool {
+    let mut addresses = all
+        .values()
+        .flat_map(|facts| settings(facts).map(move |(number, ..)| installed_value(facts, number, "host")))
+        .peekable();
+    addresses.peek().is_some()
+        && addresses.all(|address| lost.iter().any(|host| address == Some(host.cluster_address.as_str())))
 }
 
 /// `catalog` is what the cluster can restore before the run, and `days` the length of its recovery window.
@@ -157,5 +168,21 @@ mod tests {
         assert!(refused(&[(1, 6), (7, 11)], 11).unwrap().ends_with(&part(6, 7)));
         assert!(refused(&[], 11).unwrap().ends_with(&part(4, 10)));
         assert_eq!([refused(&[(3, 11)], 11), refused(&[(10, 18)], 18)], [None, None]);
+    }
+
+    #[test]
+    fn the_archive_is_lost_only_with_every_repository() {
+        let hosts = "hosts = [{ name = 'b', address = '10.0.0.2', roles = ['postgres', 'zookeeper', 'archive'] }]";
+        let lost = pgha_inventory::parse("t", hosts).unwrap().hosts;
+        let is_lost = |config: &str| {
+            let file = crate::host::facts::FileFact { text: Some(config.to_owned()), ..Default::default() };
+            let facts = Facts { files: [(super::super::names::CONFIG.to_owned(), file)].into(), ..Facts::default() };
+            are_all_on(&lost, &[("a".to_owned(), facts)].into())
+        };
+        let on_lost = "repo1-host=10.0.0.2\nrepo1-bundle=y\n";
+        assert!(is_lost(on_lost) && !is_lost(""));
+        for other in ["repo2-type=s3", "repo3-path=/var/lib/pgbackrest", "repo3-host=10.0.0.3"] {
+            assert!(!is_lost(&format!("{on_lost}{other}")), "{other}");
+        }
     }
 }
