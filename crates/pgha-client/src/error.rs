@@ -134,10 +134,9 @@ impl ClientError {
 
 fn describe_connect(error: &io::Error) -> String {
     match error.kind() {
-        io::ErrorKind::ConnectionRefused => {
-            "connection refused: the host is up, but no agent is listening; check `systemctl status pgha-agent` on it"
-                .to_owned()
-        }
+        io::ErrorKind::ConnectionRefused => "connection refused: the host is up, but no agent is listening; check \
+             `sudo systemctl status pgha-agent pgha-lost-check` on it"
+            .to_owned(),
         io::ErrorKind::HostUnreachable | io::ErrorKind::NetworkUnreachable => {
             format!("{error}: check that the host is up, and the network route to it")
         }

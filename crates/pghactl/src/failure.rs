@@ -60,12 +60,26 @@ impl Failure {
     }
 }
 
+/// A user without credentials reaches every agent through the local one, so all can fail with the same error.
 fn list(unanswered: &[Unanswered]) -> String {
-    unanswered.iter().fold(String::new(), |text, agent| format!("{text}\n  {agent}"))
+    let mut distinct: Vec<&Unanswered> = unanswered.iter().collect();
+    distinct.dedup();
+    distinct.iter().fold(String::new(), |text, agent| format!("{text}\n  {agent}"))
 }
 
 impl fmt::Display for Unanswered {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_repeated_error_is_listed_once() {
+        let all = ["a: refused", "a: refused", "b: refused"].map(|text| Unanswered(text.to_owned()));
+        assert_eq!(Failure::NoAnswer(all.into()).to_string(), "no agent responded:\n  a: refused\n  b: refused");
     }
 }

@@ -228,6 +228,9 @@ fn is_excluded(site: &Site<'_>, host: &Host, survivor: &Host) -> Result<()> {
         Ok(if output.success() { Ok(()) } else { Err(format!("{name}: {}", output.stdout)) })
     })?;
     host.run("systemctl start pgha-agent; ! systemctl is-active pgha-agent")?;
+    let why = host.exec("runuser -u nobody -- pghactl why 2>&1")?.stdout;
+    let hint = why.split('`').find_map(|part| part.strip_prefix("sudo ")).with_context(|| format!("no hint: {why}"))?;
+    ensure!(host.exec(hint)?.stdout.contains("--readmit"), "`{hint}` does not lead to --readmit");
     let list = "runuser -u postgres -- timeout 5 pgbackrest --stanza=main repo-ls backup/main";
     survivor.run(list)?;
     ensure!(!host.exec(list)?.success(), "{name} still reaches the archive");
