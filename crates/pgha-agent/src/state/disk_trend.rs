@@ -89,7 +89,13 @@ mod tests {
             let space = Space { size: 1000 * GB, available: 1000 * GB - used(second) };
             let forecast = trend.record(Instant(second * 1000), space, backup.contains(&second));
             assert!(trend.0.len() < 100);
-            DiskView { volume: String::new(), size_bytes: space.size, available_bytes: space.available, forecast }
+            DiskView {
+                volume: String::new(),
+                host: None,
+                size_bytes: space.size,
+                available_bytes: space.available,
+                forecast,
+            }
         };
         (0..=seconds / step).map(|index| index * step).map(view).collect()
     }

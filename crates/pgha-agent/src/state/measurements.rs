@@ -15,12 +15,18 @@ use super::table_counters::TableCounters;
 /// A file system that has not been measured for this long is no longer this member's.
 const OUTDATED: Millis = Millis::from_secs(180);
 
+/// The history of a file system, and its last measurement with the time.
+#[derive(Debug, Default)]
+struct Volume {
+    trend: DiskTrend,
+    last: Option<(Instant, DiskView)>,
+}
+
 /// The latest figures.
 #[derive(Debug, Default)]
 pub(crate) struct Measurements {
     activity: Mutex<Vitals>,
-    /// By volume: its history, and when it was last measured.
-    disks: Mutex<BTreeMap<String, (DiskTrend, Instant, DiskView)>>,
+    disks: Mutex<BTreeMap<String, Volume>>,
     failovers: AtomicU64,
     newest_backup: Mutex<Option<Timestamp>>,
     table_counters: Mutex<TableCounters>,
@@ -38,16 +44,31 @@ impl Measurements {
 
     pub(crate) fn disks(&self) -> Vec<DiskView> {
         let (disks, now) = (self.disks.lock().unwrap_or_else(PoisonError::into_inner), clock::now());
-        disks.values().filter(|(_, at, _)| now.since(*at) < OUTDATED).map(|(_, _, view)| view.clone()).collect()
+        let measured = disks.values().filter_map(|volume| volume.last.as_ref());
+        measured.filter(|(at, _)| now.since(*at) < OUTDATED).map(|(_, view)| view.clone()).collect()
     }
 
     pub(crate) fn record_space(&self, volume: &str, space: Space, is_backing_up: bool) {
+        self.record(volume.to_owned(), None, space, is_backing_up);
+    }
+
+    pub(crate) fn record_repository(&self, number: u32, host: String, space: Space) {
+        self.record(format!("repo{number}"), Some(host), space, false);
+    }
+
+    /// Only the primary reports the repositories. Their histories stay, in case this member leads again.
+    pub(crate) fn withdraw_repositories(&self) {
+        for volume in self.disks.lock().unwrap_or_else(PoisonError::into_inner).values_mut() {
+            volume.last.take_if(|(_, view)| view.host.is_some());
+        }
+    }
+
+    fn record(&self, volume: String, host: Option<String>, space: Space, is_backing_up: bool) {
         let (mut disks, now) = (self.disks.lock().unwrap_or_else(PoisonError::into_inner), clock::now());
-        let mut trend = disks.remove(volume).map(|(trend, ..)| trend).unwrap_or_default();
-        let forecast = trend.record(now, space, is_backing_up);
-        let view =
-            DiskView { volume: volume.to_owned(), size_bytes: space.size, available_bytes: space.available, forecast };
-        disks.insert(volume.to_owned(), (trend, now, view));
+        let known = disks.entry(volume.clone()).or_default();
+        let forecast = known.trend.record(now, space, is_backing_up);
+        let view = DiskView { volume, host, size_bytes: space.size, available_bytes: space.available, forecast };
+        known.last = Some((now, view));
     }
 
     pub(crate) fn table_counters(&self) -> MutexGuard<'_, TableCounters> {
@@ -70,5 +91,21 @@ impl Measurements {
 
     pub(crate) fn count_failover(&self) {
         self.failovers.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_former_primary_reports_only_its_own_disks() {
+        let (measurements, space) = (Measurements::default(), Space { size: 2, available: 1 });
+        let volumes = || measurements.disks().into_iter().map(|it| it.volume).collect::<Vec<_>>();
+        measurements.record_space("data", space, false);
+        measurements.record_repository(3, "db3".to_owned(), space);
+        assert_eq!(volumes(), ["data", "repo3"]);
+        measurements.withdraw_repositories();
+        assert_eq!(volumes(), ["data"]);
     }
 }

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use pgha_core::pgbackrest::Stanza;
 
 use super::info::Pgbackrest;
+use super::options::Options;
 
 /// The backups and the WAL of one stanza.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -42,6 +43,11 @@ pub async fn look(stanza: &str, config: &Path) -> anyhow::Result<Contents> {
 /// The contents of each repository, by its number.
 pub async fn look_each(stanza: &str, config: &Path) -> anyhow::Result<Vec<(u32, anyhow::Result<Contents>)>> {
     Ok(split(&Pgbackrest { stanza, config }.info(&[]).await?))
+}
+
+/// The address of a repository's host, unless it is this one.
+pub fn remote_host(config: &Path, repository: u32) -> Option<String> {
+    Options::read(config, repository).ok()?.values.remove("host")
 }
 
 fn split(stanza: &Stanza) -> Vec<(u32, anyhow::Result<Contents>)> {

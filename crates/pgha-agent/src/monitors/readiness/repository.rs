@@ -59,6 +59,9 @@ pub(super) async fn watch(
     let mut known: Option<(Problem, Instant)> = None;
     while !findings.is_closed() {
         let (begun, is_primary) = (Instant::now(), *scope.borrow() != CheckScope::None);
+        if !is_primary {
+            context.measurements.withdraw_repositories();
+        }
         let problem = match archive {
             _ if context.conf.is_archive_suspended() => None,
             Archive::Pgbackrest { stanza, config } => check_repositories(context, stanza, config, is_primary).await,
@@ -150,7 +153,9 @@ async fn check_repositories(context: &Context, stanza: &str, config: &Path, is_p
                 }
                 let markers = Marker::list(Pgbackrest { stanza, config }, number).await.unwrap_or_default();
                 if let Some(&Marker::Space { size, available }) = markers.iter().find(|it| it.is_space()) {
-                    context.measurements.record_space(&format!("repo{number}"), Space { size, available }, false);
+                    let host =
+                        pgbackrest::remote_host(config, number).unwrap_or_else(|| context.config.name.to_string());
+                    context.measurements.record_repository(number, host, Space { size, available });
                 }
                 if markers.contains(&Marker::Unexpired) {
                     unexpired = Some((Finding::ExpireFailed { repository: number }, Duration::ZERO));

@@ -50,6 +50,9 @@ pub struct WraparoundView {
 pub struct DiskView {
     /// `data`, `wal`, a tablespace's directory, or a repository such as `repo1`.
     pub volume: String,
+    /// The name or address of a repository's host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
     /// Without the blocks that are reserved for root.
     pub size_bytes: u64,
     /// The free space.

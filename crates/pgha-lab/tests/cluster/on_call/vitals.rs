@@ -33,7 +33,7 @@ pub(super) fn why_and_status(site: &Site<'_>) -> Result<String> {
 }
 
 fn explained(site: &Site<'_>, host: &Host) -> Result<String> {
-    let words = ["needs attention", "sessions_blocked", "Wraparound: ", "Disk of db1 (data): ", "Disk of repo1: "];
+    let words = ["needs attention", "sessions_blocked", "Wraparound: ", "Disk of db1 (data): ", " (repo1): "];
     let text = why(host, |text| words.iter().all(|word| text.contains(word)))?;
     ensure!(!text.contains("pg_sleep"), "it shows a query:\n{text}");
     let remedy = text.split('`').find(|part| part.contains("pg_terminate_backend")).context("no command")?;

@@ -27,8 +27,12 @@ fn counter(WraparoundView { counter, database, percent }: &WraparoundView) -> St
     format!("{percent}% of {counter}{place}")
 }
 
-fn disk(member: &str, DiskView { volume, size_bytes, available_bytes, forecast }: &DiskView) -> String {
-    let name = if volume.starts_with("repo") { volume.clone() } else { format!("{member} ({volume})") };
+fn disk(member: &str, DiskView { volume, host, size_bytes, available_bytes, forecast }: &DiskView) -> String {
+    let name = match host {
+        // An older agent does not name a repository's host.
+        None if volume.starts_with("repo") => volume.clone(),
+        _ => format!("{} ({volume})", host.as_deref().unwrap_or(member)),
+    };
     let forecast = forecast.map_or("no steady growth".to_owned(), |Forecast { full_in_seconds, window_seconds }| {
         format!("full in {} at the rate of the last {}", span(full_in_seconds), span(window_seconds))
     });
@@ -66,6 +70,7 @@ mod tests {
                            {"counter": "multixact IDs", "database": "shop", "percent": 0}],
             "disks": [{"volume": "data", "size_bytes": 4096, "available_bytes": 1024,
                        "forecast": {"full_in_seconds": 90_000, "window_seconds": 7200}},
+                      {"volume": "repo3", "host": "10.0.0.3", "size_bytes": 4096, "available_bytes": 2048},
                       {"volume": "repo1", "size_bytes": 4096, "available_bytes": 2048}]}}));
         assert_eq!(
             paragraph(&[&status(json!({})), &primary]),
@@ -73,6 +78,7 @@ mod tests {
              Vacuum horizon on db1: age 5000, held by logical slot cdc\n\
              Wraparound: 9% of transaction IDs (database shop), 0% of multixact IDs\n\
              Disk of db1 (data): 1.0 KiB of 4.0 KiB free, full in 1 d 1 h at the rate of the last 2 h 0 min\n\
+             Disk of 10.0.0.3 (repo3): 2.0 KiB of 4.0 KiB free, no steady growth\n\
              Disk of repo1: 2.0 KiB of 4.0 KiB free, no steady growth"
         );
     }
