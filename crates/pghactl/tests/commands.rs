@@ -227,7 +227,9 @@ fn list_warns_if_no_agent_reaches_zookeeper() {
 
 #[test]
 fn nobody_answers() {
-    let home = Home::new("nobody", &[nobody(), nobody()]);
+    let first = nobody();
+    let second = std::iter::repeat_with(nobody).find(|it| *it != first).unwrap();
+    let home = Home::new("nobody", &[first, second]);
     for arguments in [&["list"][..], &["config", "show"], &["why"], &["version"], &["pause"]] {
         let outcome = home.run(arguments);
         assert_eq!(outcome.code, 1, "{arguments:?}: {outcome:?}");
