@@ -222,6 +222,8 @@ pub enum Mutant {
     SyncWithoutSlots,
     /// Standbys do not learn of the slots that consumers have created.
     IgnoreUndeclaredSlots,
+    /// Members forget the logical slots when `status` is lost.
+    ForgetSlots,
     /// A new primary has no placeholders for the logical slots that it lacks.
     NoPlaceholders,
     /// The primary does not set `synchronized_standby_slots`.
@@ -541,6 +543,7 @@ impl Mutant {
             Self::RetainOnlyPublishedWal => failsafe && scenario.focus == Some(Focus::ArchiveConflict),
             Self::RemoveOldDataEarly => has(|fault| matches!(fault, Fault::Reinitialize(_))),
             Self::KeepStaleSlotCopy => scenario.focus == Some(Focus::ChangedSlot),
+            Self::ForgetSlots => scenario.focus == Some(Focus::LostStatus),
             Self::IgnoreUndeclaredSlots | Self::NoPlaceholders => !scenario.undeclared.is_empty(),
             Self::HandOverWithoutSlots
             | Self::ElectWithoutSlots
@@ -710,6 +713,7 @@ impl Mutant {
             Self::SyncWithoutSlots if observation.postgres.primary().is_some() && cluster.failover.is_empty() => {
                 cluster.members.values_mut().for_each(|member| member.logical_slots = None);
             }
+            Self::ForgetSlots if cluster.status.timeline.is_none() => cluster.status.undeclared_slots.clear(),
             Self::IgnoreUndeclaredSlots => cluster.status.undeclared_slots.clear(),
             Self::TouchSyncedSlots | Self::DropSlotCopies | Self::TrustIncompleteCopies => {
                 if let Postgres::Running(running) = &mut observation.postgres

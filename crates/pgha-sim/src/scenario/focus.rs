@@ -5,7 +5,9 @@ use pgha_core::types::name::SlotName;
 use pgha_core::wire::{ClusterSettings, SynchronousMode};
 
 use super::plan::{FIRST_FAULT, Fault, LEADER, Moment, Planned, Replay, Strike};
+use crate::mistake::Mistake;
 use crate::model::archive::Obstacle;
+use crate::model::zookeeper::Damage;
 use crate::time::Span;
 
 /// The rule that a history exercises.
@@ -25,6 +27,8 @@ pub enum Focus {
     FailoverSlots,
     /// A lagging standby is promoted before a rewound or cloned member has started.
     NewData,
+    /// A failover loses a logical slot together with the znode `status`, which lists it.
+    LostStatus,
 }
 
 impl Focus {
@@ -40,7 +44,7 @@ impl Focus {
 
     /// Whether its invariant holds only without other faults. A failover, for example, may lose a slot.
     pub(super) fn excludes_other_faults(self) -> bool {
-        matches!(self, Self::SlowPromotion | Self::SlotHandover | Self::FailoverSlots)
+        matches!(self, Self::SlowPromotion | Self::SlotHandover | Self::FailoverSlots | Self::LostStatus)
     }
 
     /// Sets what the rule needs.
@@ -52,7 +56,7 @@ impl Focus {
                 settings.maximum_lag_on_failover = 300;
                 settings.maximum_lag_on_syncnode = None;
             }
-            Self::ChangedSlot | Self::SlotHandover | Self::FailoverSlots => {
+            Self::ChangedSlot | Self::SlotHandover | Self::FailoverSlots | Self::LostStatus => {
                 let logical = PermanentSlot::Logical { database: "app".to_owned(), plugin: "pgoutput".to_owned() };
                 settings.slots.extend(SlotName::parse("cdc").map(|name| (name, logical)));
             }
@@ -94,6 +98,11 @@ impl Focus {
                     plan(1, 15, if rng.bool() { Fault::Power(LEADER) } else { Fault::Reinitialize(member) });
                 }
                 Self::ChangedSlot => plan(0, 1, Fault::ChangeSlotPlugin),
+                Self::LostStatus => {
+                    plan(0, 20, Fault::Power(LEADER));
+                    (0..members).for_each(|member| plan(1, 1, Fault::DropSlotCopies(member)));
+                    plan(1, 1, Fault::Mistake(Mistake::Damage(Damage::Status)));
+                }
                 Self::FailoverSlots => {
                     // The consumer still reaches the primary when its standbys no longer do.
                     (0..members).for_each(|member| plan(0, 10, Fault::Part(LEADER, member)));
