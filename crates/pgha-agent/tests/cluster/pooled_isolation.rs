@@ -11,6 +11,7 @@ use super::pooled_sessions::value;
 use super::pooler::{application, pooled_cluster};
 use super::topology::await_answer;
 use crate::balancer::{self, Balancer, PASSWORD};
+use crate::server::postgres_version;
 use crate::world::World;
 
 const SETUP: &str = "CREATE ROLE other ROLE app; CREATE SEQUENCE numbers; GRANT ALL ON numbers TO app; \
@@ -240,10 +241,9 @@ async fn a_shared_statement_fails_if_its_text_or_types_would_be_read_differently
         client.batch_execute(&format!("SET {setting}")).await.unwrap();
         client
     };
-    for (setting, query, other, usual) in [
-        ("standard_conforming_strings = off", r"SELECT length('a\n')", 2, 3),
-        ("client_encoding = LATIN1", "SELECT length('é')", 2, 1),
-    ] {
+    let strings = ("standard_conforming_strings = off", r"SELECT length('a\n')", 2, 3);
+    let strings = postgres_version().has_nonstandard_strings().then_some(strings);
+    for (setting, query, other, usual) in strings.into_iter().chain([("client_encoding = LATIN1", "SELECT length('é')", 2, 1)]) {
         let length = async |client: &Client| client.query_one(query, &[]).await.map(|row| row.get::<_, i32>(0));
         let first = client(setting).await;
         for _ in 0..2 {
