@@ -243,7 +243,9 @@ async fn a_shared_statement_fails_if_its_text_or_types_would_be_read_differently
     };
     let strings = ("standard_conforming_strings = off", r"SELECT length('a\n')", 2, 3);
     let strings = postgres_version().has_nonstandard_strings().then_some(strings);
-    for (setting, query, other, usual) in strings.into_iter().chain([("client_encoding = LATIN1", "SELECT length('é')", 2, 1)]) {
+    for (setting, query, other, usual) in
+        strings.into_iter().chain([("client_encoding = LATIN1", "SELECT length('é')", 2, 1)])
+    {
         let length = async |client: &Client| client.query_one(query, &[]).await.map(|row| row.get::<_, i32>(0));
         let first = client(setting).await;
         for _ in 0..2 {
