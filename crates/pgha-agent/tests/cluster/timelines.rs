@@ -306,8 +306,8 @@ async fn members_rejoin_a_primary_that_is_idle_at_the_start_of_a_segment() {
     world.member(&first).power_off();
     world.member(&second).start();
     world.await_primary(&[&first], SOON).await;
+    await_checkpoint_after_promotion(&mut world, &second).await;
     // Unless it is stopped, the background writer logs one more record up to 15 s later.
-    execute(&mut world, &second, "CHECKPOINT").await;
     let writer = process(&mut world, &second, "background writer").await;
     kill(writer, Signal::SIGSTOP).unwrap();
     archive_all(&mut world, &second).await;
@@ -328,6 +328,14 @@ async fn members_rejoin_a_primary_that_is_idle_at_the_start_of_a_segment() {
         world.member(&first).start();
         world.await_standbys(&[&first], SOON).await;
     }
+}
+
+/// A `CHECKPOINT` of the test's own would not do: the agent's can be queued behind it.
+async fn await_checkpoint_after_promotion(world: &mut World, name: &str) {
+    let is_over = "SELECT (left(redo_wal_file, 8) = left(pg_walfile_name(pg_current_wal_lsn()), 8) AND NOT EXISTS \
+                   (SELECT FROM pg_stat_activity WHERE state = 'active' AND query LIKE '%; CHECKPOINT'))::text \
+                   FROM pg_control_checkpoint()";
+    await_answer(world, name, is_over, "true").await;
 }
 
 async fn process(world: &mut World, name: &str, kind: &str) -> Pid {
