@@ -6,6 +6,8 @@ use pgha_core::wire::rest::{DiskView, Forecast};
 /// Each half has one weekly cycle of backups.
 const HISTORY: Millis = Millis::from_secs(14 * DAY);
 const SHORTEST_WINDOW: Millis = Millis::from_secs(20);
+/// Each half has a nightly backup. A shorter window would take two backups in a row for a rate.
+const SHORTEST_WITH_BACKUPS: Millis = Millis::from_secs(2 * DAY);
 const DAY: u64 = 24 * 3600;
 
 /// A rate is trusted for this many times as long as it has been observed.
@@ -19,40 +21,50 @@ pub(crate) struct Space {
     pub(crate) available: u64,
 }
 
-/// The bytes in use at a time.
-type Sample = (Instant, u64);
+#[derive(Debug, Clone, Copy)]
+struct Sample {
+    at: Instant,
+    used: u64,
+    /// The growth during all backups so far.
+    by_backups: u64,
+}
 
-/// Oldest first, and the sparser the older: there are fewer than a hundred.
 #[derive(Debug, Default)]
-pub(crate) struct DiskTrend(Vec<Sample>);
+pub(crate) struct DiskTrend {
+    /// Oldest first, and the sparser the older: there are fewer than a hundred.
+    samples: Vec<Sample>,
+    was_backing_up: bool,
+}
 
 impl DiskTrend {
     /// Returns the soonest forecast that can be trusted, or else that of the whole history.
-    ///
-    /// The rate of a backup does not last, so its growth enters the history as one step at its end.
     pub(crate) fn record(&mut self, now: Instant, space: Space, is_backing_up: bool) -> Option<Forecast> {
-        let before_backup = self.0.last().filter(|_| is_backing_up).map(|(_, used)| *used);
+        let used = space.size.saturating_sub(space.available);
+        let has_backed_up = std::mem::replace(&mut self.was_backing_up, is_backing_up) || is_backing_up;
+        let growth = |last: &Sample| if has_backed_up { used.saturating_sub(last.used) } else { 0 };
+        let by_backups = self.samples.last().map_or(0, |last| last.by_backups + growth(last));
         let mut kept = None;
-        self.0.retain(|(at, _)| {
+        self.samples.retain(|Sample { at, .. }| {
             let age = now.since(*at);
             let keeps = age <= HISTORY && kept.is_none_or(|kept| at.since(kept).0 >= age.0 / 8);
             kept = if keeps { Some(*at) } else { kept };
             keeps
         });
-        self.0.push((now, before_backup.unwrap_or(space.size.saturating_sub(space.available))));
-        let windows = (0..self.0.len()).filter_map(|first| forecast(&self.0[first..], space.available));
-        windows.filter(is_trusted).min().or_else(|| forecast(&self.0, space.available))
+        self.samples.push(Sample { at: now, used, by_backups });
+        let windows = (0..self.samples.len()).filter_map(|first| forecast(&self.samples[first..], space.available));
+        windows.filter(is_trusted).min().or_else(|| forecast(&self.samples, space.available))
     }
 }
 
-/// Uses the slower half of the window, so that a single step, such as a backup or a temporary file, predicts nothing.
+/// Uses the slower half of the window, so that a single step, such as a temporary file, predicts nothing.
 fn forecast(window: &[Sample], available: u64) -> Option<Forecast> {
     let (first, last) = (*window.first()?, *window.last()?);
-    let length = last.0.since(first.0);
-    let middle = *window.iter().min_by_key(|(at, _)| at.since(first.0).0.abs_diff(length.0 / 2))?;
+    let length = last.at.since(first.at);
+    let middle = *window.iter().min_by_key(|it| it.at.since(first.at).0.abs_diff(length.0 / 2))?;
     let full_in = |from: Sample, to: Sample| {
-        let millis = u128::from(available) * u128::from(to.0.since(from.0).0);
-        u64::try_from(millis.checked_div(to.1.checked_sub(from.1)?.into())? / 1000).ok()
+        let millis = u128::from(available) * u128::from(to.at.since(from.at).0);
+        let ignored = if length < SHORTEST_WITH_BACKUPS { to.by_backups - from.by_backups } else { 0 };
+        u64::try_from(millis.checked_div(to.used.checked_sub(from.used + ignored)?.into())? / 1000).ok()
     };
     let full_in_seconds = full_in(first, middle)?.max(full_in(middle, last)?);
     (length >= SHORTEST_WINDOW).then_some(Forecast { full_in_seconds, window_seconds: length.0 / 1000 })
@@ -70,8 +82,6 @@ pub(crate) fn is_filling(disk: &DiskView) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::ops::Range;
-
     use super::*;
 
     const GB: u64 = 1 << 30;
@@ -79,16 +89,16 @@ mod tests {
 
     /// The state of a disk of 1,000 GB every `step` seconds, given its use at each time.
     fn watch(seconds: u64, step: u64, used: impl Fn(u64) -> u64) -> Vec<DiskView> {
-        watch_backup(seconds, step, &(0..0), used)
+        watch_backup(seconds, step, |_| false, used)
     }
 
-    /// The same with a backup during these seconds.
-    fn watch_backup(seconds: u64, step: u64, backup: &Range<u64>, used: impl Fn(u64) -> u64) -> Vec<DiskView> {
+    /// The same with the times of backups.
+    fn watch_backup(seconds: u64, step: u64, backup: impl Fn(u64) -> bool, used: impl Fn(u64) -> u64) -> Vec<DiskView> {
         let mut trend = DiskTrend::default();
         let view = |second| {
             let space = Space { size: 1000 * GB, available: 1000 * GB - used(second) };
-            let forecast = trend.record(Instant(second * 1000), space, backup.contains(&second));
-            assert!(trend.0.len() < 100);
+            let forecast = trend.record(Instant(second * 1000), space, backup(second));
+            assert!(trend.samples.len() < 100);
             DiskView {
                 volume: String::new(),
                 host: None,
@@ -122,7 +132,17 @@ mod tests {
     fn a_backup_to_the_same_disk_is_not_reported() {
         let used = |second: u64| 600 * GB + GB * second / DAY + 200 * GB * (second.clamp(HOUR, 2 * HOUR) - HOUR) / HOUR;
         assert!(watch(3 * HOUR, 5, used).iter().any(is_filling));
-        assert_eq!(watch_backup(3 * HOUR, 5, &(HOUR..2 * HOUR), used).into_iter().find(is_filling), None);
+        assert_eq!(watch_backup(3 * HOUR, 5, |second| (HOUR..2 * HOUR).contains(&second), used).into_iter().find(is_filling), None);
+    }
+
+    #[test]
+    fn backups_are_a_trend_only_over_days() {
+        let every = |period: u64, seconds: u64| {
+            let used = |second: u64| 480 * GB + 60 * GB * second.div_ceil(period);
+            watch_backup(seconds, 600, |second| second % period == 600, used)
+        };
+        assert_eq!(every(HOUR, 8 * HOUR).into_iter().find(is_filling), None);
+        assert!(is_filling(every(DAY, 7 * DAY + HOUR).last().unwrap()));
     }
 
     #[test]

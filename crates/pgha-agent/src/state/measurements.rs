@@ -52,8 +52,8 @@ impl Measurements {
         self.record(volume.to_owned(), None, space, is_backing_up);
     }
 
-    pub(crate) fn record_repository(&self, number: u32, host: String, space: Space) {
-        self.record(format!("repo{number}"), Some(host), space, false);
+    pub(crate) fn record_repository(&self, number: u32, host: String, space: Space, is_backing_up: bool) {
+        self.record(format!("repo{number}"), Some(host), space, is_backing_up);
     }
 
     /// Only the primary reports the repositories. Their histories stay, in case this member leads again.
@@ -103,7 +103,7 @@ mod tests {
         let (measurements, space) = (Measurements::default(), Space { size: 2, available: 1 });
         let volumes = || measurements.disks().into_iter().map(|it| it.volume).collect::<Vec<_>>();
         measurements.record_space("data", space, false);
-        measurements.record_repository(3, "db3".to_owned(), space);
+        measurements.record_repository(3, "db3".to_owned(), space, false);
         assert_eq!(volumes(), ["data", "repo3"]);
         measurements.withdraw_repositories();
         assert_eq!(volumes(), ["data"]);

@@ -7,6 +7,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use jiff::Timestamp;
 use nix::unistd::{AccessFlags, access};
 use pgha_core::config::Archive;
 use pgha_core::diagnostics::finding::Finding;
@@ -40,6 +41,9 @@ const PROMOTION: Duration = Duration::from_secs(600);
 
 /// How soon a repository that is back gets the WAL that it has missed. A backup may be waiting for it.
 const BACKFILL_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The archive check measures a repository every two minutes, but not during a backup, whose growth therefore shows late.
+const BACKUP_SHOWS_SECONDS: i64 = 300;
 
 const SKIPPED: &str = "it gets no WAL, because it responds too slowly or its stanza is that of another database; after a \
                        major upgrade, run `pgha-install upgrade --major` again";
@@ -155,7 +159,9 @@ async fn check_repositories(context: &Context, stanza: &str, config: &Path, is_p
                 if let Some(&Marker::Space { size, available }) = markers.iter().find(|it| it.is_space()) {
                     let host =
                         pgbackrest::remote_host(config, number).unwrap_or_else(|| context.config.name.to_string());
-                    context.measurements.record_repository(number, host, Space { size, available });
+                    let since = Timestamp::now().as_second() - BACKUP_SHOWS_SECONDS;
+                    let has_new_backup = contents.backups.last().is_some_and(|it| it.ended.as_second() > since);
+                    context.measurements.record_repository(number, host, Space { size, available }, has_new_backup);
                 }
                 if markers.contains(&Marker::Unexpired) {
                     unexpired = Some((Finding::ExpireFailed { repository: number }, Duration::ZERO));
@@ -196,7 +202,7 @@ mod tests {
     fn what_the_newest_backup_lacks_is_named() {
         let segment = |number: u32| format!("00000001{number:016X}");
         let backup =
-            Backup { label: "2F".to_owned(), start: segment(5), ended: jiff::Timestamp::MIN, is_damaged: false };
+            Backup { label: "2F".to_owned(), start: segment(5), ended: Timestamp::MIN, is_damaged: false };
         let missing = |oldest: u32, newest: u32, markers: &str| {
             let (oldest, newest) = (Some(segment(oldest)), Some(segment(newest)));
             let markers: Vec<_> = markers.lines().filter_map(Marker::parse).collect();
