@@ -1,11 +1,12 @@
 //! Checks that the disk of the data directory accepts writes, and measures the free space of all disks with data. Each
 //! runs on a thread of its own, which may hang with a disk.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::OpenOptions;
 use std::io::{self, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -25,6 +26,8 @@ use crate::state::measurements::Measurements;
 const NORMAL_INTERVAL: Duration = Duration::from_secs(5);
 /// Between two writes after a failure. Free space is always checked this often, because that needs no disk I/O.
 const FAST_INTERVAL: Duration = Duration::from_millis(500);
+/// How long the other file systems' figures wait for that of a tablespace.
+const TABLESPACE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The test data: too large for a file system to store in the inode.
 static CONTENT: [u8; 64 << 10] = [0x5A; 64 << 10];
 
@@ -55,10 +58,11 @@ impl DiskProbe {
         let measured = data_dir.clone();
         // A tablespace that hangs must neither count as a hung data disk nor stop the probe.
         threads::spawn("space", move || {
+            let mut gauge = TablespaceGauge::default();
             loop {
                 // A repository on this host may share the file system.
                 let is_backing_up = lock.as_deref().is_some_and(backup_lock::is_held);
-                for (volume, space) in disk_space(&measured) {
+                for (volume, space) in disk_space(&measured, &mut gauge) {
                     measurements.record_space(&volume, space, is_backing_up);
                 }
                 std::thread::sleep(NORMAL_INTERVAL);
@@ -122,14 +126,44 @@ fn has_room(places: &[PathBuf]) -> bool {
     places.iter().all(|dir| space(dir).is_none_or(|space| space.available >= CONTENT.len() as u64))
 }
 
+/// Measures each tablespace on a thread of its own, and holds the measurements that have not returned yet.
+#[derive(Debug, Default)]
+struct TablespaceGauge(BTreeMap<PathBuf, Receiver<Option<(u64, Space)>>>);
+
+impl TablespaceGauge {
+    /// The device and its space. A directory that hangs takes one thread, and delays only the first call.
+    fn measure(&mut self, dir: &Path) -> Option<(u64, Space)> {
+        let (result, timeout) = if let Some(pending) = self.0.remove(dir) {
+            (pending, Duration::ZERO)
+        } else {
+            let ((sender, result), dir) = (mpsc::channel(), dir.to_owned());
+            threads::spawn("tablespace", move || {
+                let _ = sender.send(device(&dir).zip(space(&dir)));
+            })
+            .ok()?;
+            (result, TABLESPACE_TIMEOUT)
+        };
+        let received = result.recv_timeout(timeout);
+        if received == Err(RecvTimeoutError::Timeout) {
+            self.0.insert(dir.to_owned(), result);
+        }
+        received.ok()?
+    }
+}
+
 /// Any other file system with tablespaces is named after the directory of the first.
-fn disk_space(data_dir: &Path) -> Vec<(String, Space)> {
-    let device = |dir: &Path| dir.metadata().ok().map(|it| it.dev());
-    let mut devices: BTreeSet<_> = places(data_dir).map(|dir| device(&dir)).collect();
+fn disk_space(data_dir: &Path, gauge: &mut TablespaceGauge) -> Vec<(String, Space)> {
+    let mut devices: BTreeSet<_> = places(data_dir).filter_map(|dir| device(&dir)).collect();
     let own = ["data", "wal"].map(str::to_owned).into_iter().zip(places(data_dir));
-    let others = tablespaces::of(data_dir).unwrap_or_default().into_iter().filter(|dir| devices.insert(device(dir)));
-    let volumes = own.chain(others.map(|dir| (dir.display().to_string(), dir)));
-    volumes.filter_map(|(volume, dir)| Some((volume, space(&dir)?))).collect()
+    let others = tablespaces::of(data_dir).unwrap_or_default().into_iter().filter_map(|dir| {
+        let (device, space) = gauge.measure(&dir)?;
+        devices.insert(device).then(|| (dir.display().to_string(), space))
+    });
+    own.filter_map(|(volume, dir)| Some((volume, space(&dir)?))).chain(others).collect()
+}
+
+fn device(dir: &Path) -> Option<u64> {
+    dir.metadata().ok().map(|it| it.dev())
 }
 
 fn space(dir: &Path) -> Option<Space> {
@@ -173,6 +207,8 @@ fn of(tried: io::Result<()>) -> Disk {
 
 #[cfg(test)]
 mod tests {
+    use std::process::Command;
+
     use super::*;
 
     #[test]
@@ -186,8 +222,12 @@ mod tests {
         assert_eq!(look(&dir.path().join("gone")), Disk::Sound);
     }
 
+    fn measured(data_dir: &Path) -> Vec<(String, Space)> {
+        disk_space(data_dir, &mut TablespaceGauge::default())
+    }
+
     fn volumes(data_dir: &Path) -> Vec<String> {
-        disk_space(data_dir).into_iter().map(|(volume, _)| volume).collect()
+        measured(data_dir).into_iter().map(|(volume, _)| volume).collect()
     }
 
     #[test]
@@ -200,17 +240,44 @@ mod tests {
             std::os::unix::fs::symlink(target, data.join(format!("pg_tblspc/{oid}"))).unwrap();
         }
         assert_eq!(volumes(&data), ["data", "/proc"]);
-        assert_eq!(disk_space(&data)[1].1, Space { size: 0, available: 0 });
+        assert_eq!(measured(&data)[1].1, Space { size: 0, available: 0 });
+    }
+
+    #[test]
+    fn a_tablespace_that_hangs_leaves_the_other_figures() {
+        let fuse = OpenOptions::new().read(true).write(true).open("/dev/fuse");
+        let Some(fuse) = fuse.ok().filter(|_| nix::unistd::geteuid().is_root()) else {
+            eprintln!("skipped: needs root and /dev/fuse");
+            return;
+        };
+        let dir = tempfile::tempdir().unwrap();
+        let (data, hung) = (dir.path().join("data"), dir.path().join("hung"));
+        std::fs::create_dir_all(data.join("pg_tblspc")).unwrap();
+        std::fs::create_dir(&hung).unwrap();
+        std::os::unix::fs::symlink(&hung, data.join("pg_tblspc/1")).unwrap();
+        std::os::unix::fs::symlink("/proc", data.join("pg_tblspc/2")).unwrap();
+        // No server reads the device, so each request waits until it is closed.
+        let mut mount = Command::new("mount");
+        mount.args(["-i", "-t", "fuse", "-o", "fd=0,rootmode=40000,user_id=0,group_id=0", "pgha-test"]).arg(&hung);
+        assert!(mount.stdin(fuse.try_clone().unwrap()).status().unwrap().success());
+        let mut gauge = TablespaceGauge::default();
+        let rounds = [disk_space(&data, &mut gauge), disk_space(&data, &mut gauge)];
+        drop((mount, fuse));
+        nix::mount::umount2(hung.as_path(), nix::mount::MntFlags::MNT_DETACH).unwrap();
+        for round in rounds {
+            assert_eq!(round.into_iter().map(|(volume, _)| volume).collect::<Vec<_>>(), ["data", "/proc"]);
+        }
+        assert_eq!(gauge.0.into_keys().collect::<Vec<_>>(), [hung]);
     }
 
     #[test]
     fn pg_wal_is_measured_only_outside_the_data_directory() {
         let dir = tempfile::tempdir().unwrap();
         let data = dir.path().join("data");
-        assert_eq!(disk_space(&data), []);
+        assert_eq!(measured(&data), []);
         std::fs::create_dir_all(data.join("pg_wal")).unwrap();
         assert_eq!(volumes(&data), ["data"]);
-        assert!(disk_space(&data).iter().all(|(_, space)| space.size > 0 && space.available <= space.size));
+        assert!(measured(&data).iter().all(|(_, space)| space.size > 0 && space.available <= space.size));
         std::fs::rename(data.join("pg_wal"), dir.path().join("wal")).unwrap();
         std::os::unix::fs::symlink("../wal", data.join("pg_wal")).unwrap();
         assert_eq!(volumes(&data), ["data", "wal"]);
