@@ -11,6 +11,8 @@ use super::ufw::{self, Ufw};
 #[derive(Debug, Clone, Default)]
 pub struct HostFirewall {
     ufw: Option<Ufw>,
+    /// pgha's rules in a disabled ufw, which would apply again with it.
+    dormant: Vec<String>,
     zones: Vec<Zone>,
     /// firewalld runs, but has not listed the zones of both configurations.
     pub(crate) is_unreadable: bool,
@@ -43,8 +45,10 @@ impl HostFirewall {
         let addresses = lines.iter().filter_map(|(label, line)| {
             Some((label.strip_prefix("name:")?.to_owned(), line.split_whitespace().next()?.parse().ok()?))
         });
+        let is_disabled = of("ufw").contains(&"Status: inactive");
         Self {
             ufw: Ufw::read(&of("ufw")),
+            dormant: if is_disabled { ufw::stored(&of("ufw-added")) } else { Vec::new() },
             zones: firewalld::read(&of("runtime"), &of("permanent"), &of("default-zone")),
             is_unreadable: !of("firewalld").is_empty() && (of("runtime").is_empty() || of("permanent").is_empty()),
             addresses: addresses.collect(),
@@ -77,12 +81,17 @@ impl HostFirewall {
         self.missing(&Wanted { all, of_hosts: BTreeSet::new() }, true).rules
     }
 
-    /// pgha's rules that admit more than `wanted`.
+    /// pgha's rules that admit more than `wanted`. Those in a disabled ufw count only if nothing is wanted.
     pub(crate) fn surplus(&self, wanted: &Wanted) -> Edit {
         let surplus = |own: &[Rule], openings: &BTreeSet<Opening>| -> Vec<Rule> {
             own.iter().filter(|rule| !is_wanted(rule, openings)).cloned().collect()
         };
-        self.edit(false, |ufw| surplus(&ufw.own, &wanted.all), |zone| surplus(&zone.own, wanted_in(zone, wanted)))
+        let mut edit = self.edit(false, |ufw| surplus(&ufw.own, &wanted.all), |zone| surplus(&zone.own, wanted_in(zone, wanted)));
+        if wanted.all.is_empty() {
+            edit.rules.extend(self.dormant.iter().map(|rule| format!("allow {rule} in the disabled ufw")));
+            edit.commands.extend(self.dormant.iter().map(String::as_str).map(ufw::deletion));
+        }
+        edit
     }
 
     fn edit(&self, adds: bool, in_ufw: impl Fn(&Ufw) -> Vec<Rule>, in_zone: impl Fn(&Zone) -> Vec<Rule>) -> Edit {

@@ -52,6 +52,29 @@ fn ufw_gets_what_is_missing_and_keeps_the_operators_rules() {
 }
 
 #[test]
+fn a_disabled_ufw_loses_pghas_rules_only_on_removal() {
+    let added = "Added user rules (see 'ufw status' for running firewall):
+ufw allow 22/tcp
+ufw allow from 10.0.0.1 to any port 5432,8008 proto tcp comment 'pgha'
+ufw allow from 10.0.0.2 proto vrrp comment 'pgha'
+ufw allow from 10.0.0.4 to any port 5432 proto tcp comment 'pgha, by hand'
+ufw allow 'Nginx Full' comment 'pgha'
+ufw allow 5433/tcp comment 'pgha'";
+    let firewall = read(&[("ufw", "Status: inactive"), ("ufw-added", added)]);
+    assert_eq!(
+        firewall.surplus(&Wanted::default()).commands,
+        [
+            "ufw delete allow from 10.0.0.1 to any port 5432,8008 proto tcp comment pgha",
+            "ufw delete allow from 10.0.0.2 proto vrrp comment pgha",
+            "ufw delete allow 5433/tcp comment pgha"
+        ]
+    );
+    let openings = wanted(&[("10.0.0.9/32", Tcp(5432))]);
+    assert!(firewall.surplus(&openings).commands.is_empty() && firewall.missing(&openings, true).commands.is_empty());
+    assert_eq!(read(&[("ufw", UFW), ("ufw-added", added)]).surplus(&Wanted::default()).commands.len(), 4);
+}
+
+#[test]
 fn firewalld_gets_rules_in_the_zones_in_use_of_both_configurations() {
     let rule = r#"family="ipv4" source address="10.0.0.1/32" port port="5432" protocol="tcp" accept"#;
     let own = format!("  rich rules: \n\trule priority=\"25432\" {rule}\n");

@@ -1,4 +1,4 @@
-//! Reads `ufw status`, and writes ufw's commands. A comment marks pgha's rules.
+//! Reads `ufw status` and `ufw show added`, and writes ufw's commands. A comment marks pgha's rules.
 
 use std::collections::BTreeSet;
 
@@ -57,6 +57,19 @@ fn parse(text: &str) -> Option<Rule> {
     let anywhere = if text.contains("(v6)") { "::/0" } else { "0.0.0.0/0" };
     let Network::Cidr(source) = Network::parse(if from == "Anywhere" { anywhere } else { from })? else { return None };
     Some(Rule { source, traffic: traffic? })
+}
+
+/// pgha's rules in `ufw show added`, which also works while ufw is disabled. Each is a list of words that need no quoting.
+pub(super) fn stored(added: &[&str]) -> Vec<String> {
+    let comment = format!(" comment '{COMMENT}'");
+    let rules = added.iter().filter_map(|line| line.strip_prefix("ufw allow ")?.strip_suffix(comment.as_str()));
+    let is_plain = |rule: &&str| rule.chars().all(|it| it.is_ascii_alphanumeric() || " .,:/".contains(it));
+    rules.filter(is_plain).map(str::to_owned).collect()
+}
+
+/// Deletes one of [`stored`].
+pub(super) fn deletion(rule: &str) -> String {
+    format!("ufw delete allow {rule} comment {COMMENT}")
 }
 
 pub(super) fn command(rule: &Rule, adds: bool) -> String {

@@ -71,6 +71,7 @@ firewall() {
         exit
     fi
     firewall ufw 30 ufw status
+    firewall ufw-added 30 ufw show added
     for name in $source_names; do firewall "name:$name" 2 getent ahostsv4 "$name"; done
     wait
 )
