@@ -132,7 +132,10 @@ mod tests {
     fn a_backup_to_the_same_disk_is_not_reported() {
         let used = |second: u64| 600 * GB + GB * second / DAY + 200 * GB * (second.clamp(HOUR, 2 * HOUR) - HOUR) / HOUR;
         assert!(watch(3 * HOUR, 5, used).iter().any(is_filling));
-        assert_eq!(watch_backup(3 * HOUR, 5, |second| (HOUR..2 * HOUR).contains(&second), used).into_iter().find(is_filling), None);
+        assert_eq!(
+            watch_backup(3 * HOUR, 5, |second| (HOUR..2 * HOUR).contains(&second), used).into_iter().find(is_filling),
+            None
+        );
     }
 
     #[test]

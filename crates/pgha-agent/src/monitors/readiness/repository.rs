@@ -201,8 +201,7 @@ mod tests {
     #[test]
     fn what_the_newest_backup_lacks_is_named() {
         let segment = |number: u32| format!("00000001{number:016X}");
-        let backup =
-            Backup { label: "2F".to_owned(), start: segment(5), ended: Timestamp::MIN, is_damaged: false };
+        let backup = Backup { label: "2F".to_owned(), start: segment(5), ended: Timestamp::MIN, is_damaged: false };
         let missing = |oldest: u32, newest: u32, markers: &str| {
             let (oldest, newest) = (Some(segment(oldest)), Some(segment(newest)));
             let markers: Vec<_> = markers.lines().filter_map(Marker::parse).collect();

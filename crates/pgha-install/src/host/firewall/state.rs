@@ -86,7 +86,8 @@ impl HostFirewall {
         let surplus = |own: &[Rule], openings: &BTreeSet<Opening>| -> Vec<Rule> {
             own.iter().filter(|rule| !is_wanted(rule, openings)).cloned().collect()
         };
-        let mut edit = self.edit(false, |ufw| surplus(&ufw.own, &wanted.all), |zone| surplus(&zone.own, wanted_in(zone, wanted)));
+        let mut edit =
+            self.edit(false, |ufw| surplus(&ufw.own, &wanted.all), |zone| surplus(&zone.own, wanted_in(zone, wanted)));
         if wanted.all.is_empty() {
             edit.rules.extend(self.dormant.iter().map(|rule| format!("allow {rule} in the disabled ufw")));
             edit.commands.extend(self.dormant.iter().map(String::as_str).map(ufw::deletion));
