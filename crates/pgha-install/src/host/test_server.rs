@@ -153,6 +153,20 @@ impl Postgres {
         self.sh(&format!("printf %s {} | psql -XqAt -v ON_ERROR_STOP=1 {database}", quote(sql)))
     }
 
+    /// Restarts the server from a private installation that has this extension. PostgreSQL finds its files relative to its binary.
+    pub(crate) fn install_extension(&self, name: &str, script: &str) {
+        self.sh(&format!(
+            r#"path() {{ psql -XAtc "SELECT setting FROM pg_config WHERE name = '$1'"; }}
+            bin=$(path BINDIR) lib=$(path PKGLIBDIR) share=$(path SHAREDIR)
+            mkdir -p "own$bin" "own$lib" "own$share"
+            cp "$bin/postgres" "own$bin"; cp -rsn "$lib/." "own$lib"; cp -rsn "$share/." "own$share"
+            echo "default_version = '1'" >"own$share/extension/{name}.control"
+            printf %s {} >"own$share/extension/{name}--1.sql"
+            pg_ctl -D data -l log -w -p "$PWD/own$bin/postgres" restart"#,
+            quote(script)
+        ));
+    }
+
     pub(crate) fn psql(&self) -> Psql {
         let psql = Psql::at(self.directory.path(), self.port).programs(&self.bin_dir);
         if self.run_as.is_empty() { psql.without_changing_user() } else { psql }

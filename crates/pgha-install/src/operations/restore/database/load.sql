@@ -47,6 +47,14 @@ CREATE PROCEDURE pgha_restore.suspend_checks(domain oid) LANGUAGE sql AS $$
     WHERE oid IN (TABLE saved)
 $$;
 
+-- The session's replication role does not stop these.
+CREATE PROCEDURE pgha_restore.suspend_event_triggers() LANGUAGE sql AS $$
+    WITH saved AS (
+        INSERT INTO pgha_restore.event_triggers SELECT oid, evtenabled FROM pg_event_trigger
+        WHERE evtenabled IN ('A', 'R') AND evtname <> 'pgha_restore' RETURNING oid)
+    UPDATE pg_event_trigger SET evtenabled = 'O' WHERE oid IN (TABLE saved)
+$$;
+
 CREATE FUNCTION pgha_restore.suspend_definition() RETURNS event_trigger LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     it record;
@@ -58,6 +66,10 @@ BEGIN
             CALL pgha_restore.suspend_checks(it.objid);
         END IF;
     END LOOP;
+    -- A dump creates its extensions before any function or table, and its own event triggers last.
+    IF TG_TAG = 'CREATE EXTENSION' THEN
+        CALL pgha_restore.suspend_event_triggers();
+    END IF;
     -- Ranges and partition bounds need a working comparison.
     IF TG_TAG ~ 'OPERATOR' THEN
         SELECT array_agg(p.oid) AS trusted INTO it FROM pg_amproc JOIN pg_proc p ON p.oid = amproc JOIN pg_roles r ON r.oid = proowner
@@ -82,8 +94,7 @@ $$;
 CREATE PROCEDURE pgha_restore.suspend_tables() LANGUAGE plpgsql AS $$
 BEGIN
     DROP EVENT TRIGGER pgha_restore;
-    INSERT INTO pgha_restore.event_triggers SELECT oid, evtenabled FROM pg_event_trigger WHERE evtenabled IN ('A', 'R');
-    UPDATE pg_event_trigger SET evtenabled = 'O' WHERE evtenabled IN ('A', 'R');
+    CALL pgha_restore.suspend_event_triggers();
     INSERT INTO pgha_restore.triggers SELECT oid, tgenabled FROM pg_trigger WHERE tgenabled IN ('A', 'R');
     UPDATE pg_trigger SET tgenabled = 'O' WHERE tgenabled IN ('A', 'R');
     CALL pgha_restore.suspend_checks(0);
@@ -111,6 +122,6 @@ BEGIN
 END $$;
 
 CREATE EVENT TRIGGER pgha_restore ON ddl_command_end
-    WHEN TAG IN ('CREATE FUNCTION', 'CREATE DOMAIN', 'ALTER DOMAIN', 'CREATE OPERATOR CLASS', 'ALTER OPERATOR FAMILY')
+    WHEN TAG IN ('CREATE EXTENSION', 'CREATE FUNCTION', 'CREATE DOMAIN', 'ALTER DOMAIN', 'CREATE OPERATOR CLASS', 'ALTER OPERATOR FAMILY')
     EXECUTE FUNCTION pgha_restore.suspend_definition();
 ALTER EVENT TRIGGER pgha_restore ENABLE ALWAYS;

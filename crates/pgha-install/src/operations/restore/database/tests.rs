@@ -81,6 +81,9 @@ async fn a_database_returns_with_its_properties_and_without_its_subscriptions() 
 #[tokio::test]
 async fn an_owners_functions_gain_no_privileges() {
     Box::pin(with_servers(async |side, live, transfer| {
+        for server in [side, live] {
+            server.install_extension("audit", include_str!("audit.sql"));
+        }
         side.sql("postgres", "CREATE DATABASE shop OWNER app");
         side.sql("shop", include_str!("hostile.sql"));
         let before = dump(side, "shop");
@@ -90,6 +93,8 @@ async fn an_owners_functions_gain_no_privileges() {
             assert_eq!(server.sql("postgres", "SELECT rolname FROM pg_roles WHERE rolsuper"), "postgres\n");
         }
         assert_eq!(dump(live, "shop"), before);
+        // A dump does not show an extension's event triggers.
+        assert_eq!(live.sql("shop", "SELECT evtenabled FROM pg_event_trigger WHERE evtname = 'audit'"), "A\n");
     }))
     .await;
 }
