@@ -92,6 +92,15 @@ fn listed(cluster: &Cluster) -> BTreeMap<&str, Roles<'_>> {
 
 /// The query from which the server library gets the privileges of a database that is being created.
 pub(crate) fn new_database_query(cluster: &Cluster, replication_user: &str) -> String {
+    logins_query(cluster, replication_user, false)
+}
+
+/// The same for a restored database. As in a run, the roles that have privileges in it keep their access, even if it is declared.
+pub(crate) fn restored_database_query(cluster: &Cluster, replication_user: &str) -> String {
+    logins_query(cluster, replication_user, true)
+}
+
+fn logins_query(cluster: &Cluster, replication_user: &str, is_restored: bool) -> String {
     let (public, listed) = (&cluster.logins.public_databases, listed(cluster));
     let others = public.iter().map(String::as_str).chain([MAINTENANCE, TEMPLATE, ""]);
     let mut databases: BTreeMap<&str, Admitted<'_>> =
@@ -105,7 +114,7 @@ pub(crate) fn new_database_query(cluster: &Cluster, replication_user: &str) -> S
             "    (nullif({}, '')::name, {}, {}, ARRAY[{named}]::name[], ARRAY[{}]::name[], ARRAY[{}]::name[])",
             literal(name),
             public.contains(name) || !has_applications,
-            admitted.is_undeclared,
+            admitted.is_undeclared || is_restored,
             array(&admitted.implied),
             array(&admitted.standing)
         )

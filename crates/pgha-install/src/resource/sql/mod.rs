@@ -12,5 +12,5 @@ mod settings;
 
 pub use change::{Difference, SqlChange};
 pub(crate) use change::{Name, Statement};
-pub(crate) use connect::new_database_query;
+pub(crate) use connect::{new_database_query, restored_database_query};
 pub(crate) use difference::difference;

@@ -1,6 +1,6 @@
 -- Managed by pgha-install: changes made here are undone by its next run.
 -- Returns the statements that set who may log in to the database with the OID $1. pgha's library runs them in CREATE DATABASE.
-WITH RECURSIVE inventory (name, stays_public, is_undeclared, named, implied, standing) AS (VALUES
+WITH RECURSIVE inventory (name, stays_public, keeps_users, named, implied, standing) AS (VALUES
 @DATABASES@
 ), created AS (
     -- The row without a name is for all other databases.
@@ -10,8 +10,8 @@ WITH RECURSIVE inventory (name, stays_public, is_undeclared, named, implied, sta
     SELECT r.oid FROM pg_roles r, created
     WHERE rolname = ANY (named) OR NOT stays_public AND (
         r.oid = datdba OR rolname = ANY (standing)
-        -- The template has brought objects or privileges of this role.
-        OR (is_undeclared OR rolname = @POOLER@) AND NOT rolsuper
+        -- The template or dump has brought objects or privileges of this role.
+        OR (keeps_users OR rolname = @POOLER@) AND NOT rolsuper
             AND r.oid IN (SELECT refobjid FROM pg_shdepend WHERE dbid = $1 AND refclassid = 'pg_authid'::regclass))
 ), entitled AS (
     SELECT r.oid FROM pg_roles r, created WHERE NOT stays_public AND (r.oid IN (TABLE holders) OR rolname = ANY (implied))

@@ -24,7 +24,7 @@ use crate::operations::restore::member::{InspectedMember, Service};
 use crate::operations::restore::members::with_members;
 use crate::output::event::Failure;
 use crate::output::restore::size;
-use crate::resource::sql::Name;
+use crate::resource::sql::{Name, restored_database_query};
 
 const FIND: &str = "find the drop";
 /// `NAMEDATALEN` less its terminator.
@@ -180,7 +180,8 @@ impl<'a> Restore<'a> {
         };
         let mut result = hosts.timed_step(primary, LOAD, load).await;
         if result.is_ok() {
-            let rename = transfer.publish(new_name, contents.connection_limit, replaced);
+            let logins = restored_database_query(cluster, hosts.blueprint.secrets.replication_user());
+            let rename = transfer.publish(new_name, contents.connection_limit, &logins, replaced);
             result = hosts.timed_step(primary, RENAME, rename).await;
         }
         if result.is_err() && transfer.discard().await.is_err() {

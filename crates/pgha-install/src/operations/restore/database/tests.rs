@@ -5,6 +5,7 @@ use std::io::Read as _;
 use std::process::Stdio;
 
 use jiff::Timestamp;
+use pgha_core::config::REPLICATION_USER;
 use pgha_ssh::quote;
 
 use super::catalog::Server;
@@ -13,13 +14,14 @@ use crate::host::remote::Remote;
 use crate::host::sql::{identifier, literal};
 use crate::host::test_server::{self, Postgres};
 use crate::output::event::Failure;
+use crate::resource::sql::restored_database_query;
 
+const HOSTS: &str = "hosts = [{ name = 'a', roles = ['postgres', 'zookeeper', 'archive'] }]";
 const ODD: &str = "-h x=\"y\" 'é' $(z) \\c";
 const DATABASES: &str = "SELECT datname FROM pg_database WHERE oid >= 16384 ORDER BY 1";
 
 async fn with_servers(test: impl AsyncFnOnce(&Postgres, &Postgres, &Transfer<'_>)) {
-    let inventory = "hosts = [{ name = 'a', roles = ['postgres', 'zookeeper', 'archive'] }]";
-    let hosts = pgha_inventory::parse("t", inventory).unwrap().hosts;
+    let hosts = pgha_inventory::parse("t", HOSTS).unwrap().hosts;
     let first = Remote { host: &hosts[0], session: Box::pin(test_server::connect()).await };
     let second = Remote { host: &hosts[0], session: Box::pin(test_server::connect()).await };
     let (side, live) = (Postgres::start(), Postgres::start());
@@ -29,12 +31,24 @@ async fn with_servers(test: impl AsyncFnOnce(&Postgres, &Postgres, &Transfer<'_>
 
 /// Returns what is left out.
 async fn restore(transfer: &Transfer<'_>, name: &str, replaced: Option<&Replaced>) -> Result<Vec<String>, Failure> {
+    Box::pin(restore_under("databases = []", transfer, name, replaced)).await
+}
+
+/// With these keys in the inventory.
+async fn restore_under(
+    keys: &str,
+    transfer: &Transfer<'_>,
+    name: &str,
+    replaced: Option<&Replaced>,
+) -> Result<Vec<String>, Failure> {
+    let logins =
+        restored_database_query(&pgha_inventory::parse("t", &format!("{HOSTS}\n{keys}")).unwrap(), REPLICATION_USER);
     let (contents, left_out) = Box::pin(transfer.prepare(name)).await?;
     transfer.discard().await?;
     transfer.primary.check_objects(&contents).await?;
     transfer.primary.check_room(&contents).await?;
     Box::pin(transfer.load("", &Cell::new(0))).await?;
-    Box::pin(transfer.publish(name, contents.connection_limit, replaced)).await?;
+    Box::pin(transfer.publish(name, contents.connection_limit, &logins, replaced)).await?;
     Ok(left_out)
 }
 
@@ -74,6 +88,34 @@ async fn a_database_returns_with_its_properties_and_without_its_subscriptions() 
         assert_eq!(Box::pin(restore(transfer, ODD, None)).await.unwrap(), ["the subscription feed"]);
         assert!(dump(live, ODD) == before, "the dumps differ");
         assert_eq!(live.sql("postgres", &format!("{DATABASES}; TABLE pg_subscription")), format!("{ODD}\n"));
+    }))
+    .await;
+}
+
+#[tokio::test]
+async fn public_can_connect_only_if_the_original_and_the_inventory_allow_it() {
+    Box::pin(with_servers(async |side, live, transfer| {
+        for server in [side, live] {
+            server.sql("postgres", "CREATE ROLE web LOGIN; CREATE ROLE stranger LOGIN");
+        }
+        let keys = "postgres.public_databases = ['open', 'closed']\ndatabases = [{ name = 'shop', owner = 'app' }]";
+        for (name, change, admitted) in [
+            ("shop", "CREATE TABLE t (); GRANT SELECT ON t TO web", "web\n"),
+            ("undeclared", "", ""),
+            ("open", "", "stranger\nweb\n"),
+            ("closed", "REVOKE CONNECT ON DATABASE closed FROM PUBLIC", ""),
+        ] {
+            side.sql("postgres", &format!("CREATE DATABASE {name} OWNER app"));
+            side.sql(name, change);
+
+            Box::pin(restore_under(keys, transfer, name, None)).await.unwrap();
+            let query = format!(
+                "SELECT rolname FROM pg_roles WHERE rolcanlogin AND NOT rolsuper \
+                 AND has_database_privilege(oid, '{name}', 'CONNECT') ORDER BY 1"
+            );
+            assert_eq!(live.sql("postgres", &query), admitted, "{name}");
+            side.sql("postgres", &format!("DROP DATABASE pgha_restoring_{}", transfer.requested.as_second()));
+        }
     }))
     .await;
 }

@@ -157,11 +157,24 @@ impl Transfer<'_> {
     }
 
     /// Gives the loaded database its name, in one transaction with the rename of the one that has had it.
-    pub(super) async fn publish(&self, name: &str, limit: i32, replaced: Option<&Replaced>) -> Result<(), Failure> {
+    ///
+    /// If `PUBLIC` can connect to it, that transaction also runs the statements that the query `logins` returns for its OID.
+    pub(super) async fn publish(
+        &self,
+        name: &str,
+        limit: i32,
+        logins: &str,
+        replaced: Option<&Replaced>,
+    ) -> Result<(), Failure> {
         let (Server { remote, psql }, staging, name) = (&self.primary, self.staging(), identifier(name));
         let keep = replaced.map(|it| format!("ALTER DATABASE {name} RENAME TO {};", identifier(&it.kept_as)));
         let sql = format!(
-            "BEGIN; {} ALTER DATABASE {staging} RENAME TO {name}; ALTER DATABASE {name} CONNECTION LIMIT {limit}; COMMIT;",
+            "SELECT CASE WHEN has_database_privilege('public', oid, 'CONNECT') THEN oid ELSE 0 END AS open \
+             FROM pg_database WHERE datname = '{staging}' \\gset\n\
+             PREPARE logins (oid) AS {logins};\n\
+             BEGIN; {} ALTER DATABASE {staging} RENAME TO {name}; ALTER DATABASE {name} CONNECTION LIMIT {limit}; \
+             EXECUTE logins (:open) \\gexec\n\
+             COMMIT;",
             keep.unwrap_or_default()
         );
         // A rename holds new logins back, and waits five seconds for the sessions to end.
