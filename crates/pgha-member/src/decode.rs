@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use pgha_core::observation::{Cluster, History, Leader, Member};
-use pgha_core::types::lsn::{Switch, Timeline, TimelineHistory};
+use pgha_core::types::lsn::{Lsn, Switch, Timeline, TimelineHistory};
 use pgha_core::types::name::{Epoch, NodeName, SlotName, SystemId};
 use pgha_core::wire::{
     self, ClusterConfig, Document, EpochRecord, FailsafeRecord, Initialize, MemberRole, MemberState, Refusal, Refused,
@@ -111,6 +111,8 @@ pub struct Decoder {
     origin: DataOrigin,
     /// The logical slots that `status` last listed: its loss must not let a new primary create them again.
     last_slots: BTreeSet<SlotName>,
+    /// The cluster has had a primary, so an empty `status` is lost and not new.
+    has_served: bool,
 }
 
 impl Decoder {
@@ -139,11 +141,20 @@ impl Decoder {
         self.last_slots = slots;
     }
 
-    /// Only a primary's renewal, which has a timeline, can remove a slot from the list.
+    /// Records that an earlier process has seen the initialized cluster.
+    pub fn remember_cluster(&mut self) {
+        self.has_served = true;
+    }
+
+    /// Only a primary's renewal, which has a timeline, can remove a slot from the list. A lost `status` may have listed any declared
+    /// slot since it was last read.
     fn status(&mut self, garbage: &mut Vec<String>, stored: Option<&Stored>) -> Document<Status> {
         let mut status = self.status.document(garbage, stored, Status::parse);
+        self.has_served |= status.timeline.is_some();
         if status.timeline.is_none() {
-            for slot in &self.last_slots {
+            let is_lost = self.has_served && status.optime == Lsn::INVALID;
+            let declared = self.config().filter(|_| is_lost).into_iter().flat_map(|it| it.settings().logical_slots());
+            for slot in self.last_slots.iter().chain(declared) {
                 if !status.logical_slots.contains_key(slot) {
                     status.undeclared_slots.entry(slot.clone()).or_default();
                 }
@@ -456,6 +467,25 @@ mod tests {
         }
         assert_eq!(listed(Some(r#"{"pgha_timeline": 2, "pgha_logical_slots": {"cdc": 1}}"#)), "cdc");
         assert_eq!(listed(None), "cdc");
+    }
+
+    #[test]
+    fn a_lost_status_lists_the_declared_slots_unless_the_cluster_is_new() {
+        let listed = |decoder: &mut Decoder, status: Option<&str>| {
+            let config = r#"{"slots": {"cdc": {"type": "logical", "database": "app", "plugin": "pgoutput"}}}"#;
+            let status = status.map(|status| (Znode::Status, status.as_bytes()));
+            let znodes = snapshot(status.into_iter().chain([(Znode::Config, config.as_bytes())]));
+            decoder.decode(&znodes, &name("db1")).0.status.recorded_slots().len()
+        };
+        let mut decoder = Decoder::default();
+        // A restore writes the last one.
+        for status in [None, Some("{}"), Some(r#"{"optime": 5, "pgha_timeline": 1}"#), Some(r#"{"optime": 5}"#)] {
+            assert_eq!(listed(&mut decoder, status), 0, "{status:?}");
+        }
+        assert_eq!(listed(&mut decoder, None), 1);
+        let mut restarted = Decoder::default();
+        restarted.remember_cluster();
+        assert_eq!(listed(&mut restarted, Some("{}")), 1);
     }
 
     /// No znode content makes the agent fail.

@@ -224,6 +224,8 @@ pub enum Mutant {
     IgnoreUndeclaredSlots,
     /// Members forget the logical slots when `status` is lost.
     ForgetSlots,
+    /// A primary creates a declared logical slot before `status` lists it.
+    CreateUnlistedSlots,
     /// A new primary has no placeholders for the logical slots that it lacks.
     NoPlaceholders,
     /// The primary does not set `synchronized_standby_slots`.
@@ -544,6 +546,7 @@ impl Mutant {
             Self::RemoveOldDataEarly => has(|fault| matches!(fault, Fault::Reinitialize(_))),
             Self::KeepStaleSlotCopy => scenario.focus == Some(Focus::ChangedSlot),
             Self::ForgetSlots => scenario.focus == Some(Focus::LostStatus),
+            Self::CreateUnlistedSlots => scenario.focus == Some(Focus::NewSlot),
             Self::IgnoreUndeclaredSlots | Self::NoPlaceholders => !scenario.undeclared.is_empty(),
             Self::HandOverWithoutSlots
             | Self::ElectWithoutSlots
@@ -704,7 +707,9 @@ impl Mutant {
                 let settings = ClusterSettings { maximum_lag_on_failover: u64::MAX, ..cluster.settings().clone() };
                 *cluster.config = Some(settings.into());
             }
-            Self::KeepStaleSlotCopy => cluster.status.logical_slots.values_mut().for_each(|source| *source = None),
+            Self::KeepStaleSlotCopy if observation.postgres.primary().is_none() => {
+                cluster.status.logical_slots.values_mut().for_each(|source| *source = None);
+            }
             Self::HandOverWithoutSlots | Self::ElectWithoutSlots
                 if observation.postgres.primary().is_some() == (self == Self::HandOverWithoutSlots) =>
             {
@@ -823,7 +828,13 @@ impl Mutant {
                 let settings = ClusterSettings { synchronous_mode_strict: false, ..cluster.settings().clone() };
                 *cluster.config = Some(settings.into());
             }
-            Self::RecreateMissingSlots => cluster.status.logical_slots.clear(),
+            Self::RecreateMissingSlots => {
+                let primary = observation.postgres.primary();
+                cluster
+                    .status
+                    .logical_slots
+                    .retain(|slot, _| primary.is_some_and(|it| it.slots.creatable.contains(slot)));
+            }
             Self::AdvanceSlotsTooFar => {
                 for position in cluster.status.slots.values_mut() {
                     *position = Lsn(position.0 + 1000);
@@ -956,6 +967,13 @@ impl Mutant {
                 }
             }
             Self::RecreateInvalidatedSlots => recreate_invalidated(turn),
+            Self::CreateUnlistedSlots => {
+                for action in &mut turn.actions {
+                    if let Action::TryLogicalSlots(slots) = action {
+                        *action = Action::CreateLogicalSlots(std::mem::take(slots));
+                    }
+                }
+            }
             Self::AbstainInPause if matches!(&turn.observation.dcs, Dcs::Seen(it) if it.settings().pause) => {
                 turn.actions.retain(|action| *action != Action::Follow(None));
             }

@@ -117,6 +117,7 @@ fn name(action: &Action) -> &'static str {
         Action::EndConflict => "EndConflict",
         Action::SetSyncNames(_) => "SetSyncNames",
         Action::CreateSlots(_) => "CreateSlots",
+        Action::TryLogicalSlots(_) => "TryLogicalSlots",
         Action::CreateLogicalSlots(_) => "CreateLogicalSlots",
         Action::CreatePlaceholders(_) => "CreatePlaceholders",
         Action::AdvanceSlots(_) => "AdvanceSlots",

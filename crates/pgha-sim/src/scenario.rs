@@ -658,7 +658,12 @@ impl Scenario {
         let is_focused = rng.u32(0..24) == 0 && wanted > 0 && !one_link && !calm;
         let focus = is_focused.then(|| Focus::draw(&mut rng, members));
         // No seed that was in seeds.txt or mutants.txt before has these remainders.
-        let remainders = [(34, 16, Focus::FailoverSlots), (69, 15, Focus::NewData), (97, 33, Focus::LostStatus)];
+        let remainders = [
+            (34, 16, Focus::FailoverSlots),
+            (69, 15, Focus::NewData),
+            (97, 33, Focus::LostStatus),
+            (101, 33, Focus::NewSlot),
+        ];
         let by_remainder = remainders.into_iter().find_map(|(by, rest, focus)| (seed % by == rest).then_some(focus));
         let focus = focus.or(by_remainder.filter(|_| wanted > 0 && !one_link && !calm));
         let is_isolated = focus.is_some_and(|focus| rng.bool() || focus.excludes_other_faults());

@@ -91,6 +91,7 @@ impl Agent {
             Action::EndConflict => recovery_conflict::end(self.probe.connection()).await?,
             Action::SetSyncNames(names) => self.set_sync_names(names, input).await?,
             Action::CreateSlots(slots) => self.create_slots(&slots).await?,
+            Action::TryLogicalSlots(slots) => self.slots.try_logical(&self.context, slots),
             Action::CreateLogicalSlots(slots) => self.slots.create_logical(&self.context, slots),
             Action::CreatePlaceholders(slots) => self.create_placeholders(&slots).await,
             Action::AdvanceSlots(slots) => self.slots.advance(&self.context, slots),

@@ -132,7 +132,10 @@ impl Agent {
         let (origin, has_site) = (config.bootstrap.origin, context.conf.has_site());
         let site = memory.known.as_ref().and_then(|known| state_writer::known_site(known, origin, has_site));
         decoder.remember_site(origin, site);
-        decoder.remember_slots(memory.known.as_ref().map(|known| known.logical_slots.clone()).unwrap_or_default());
+        if let Some(known) = &memory.known {
+            decoder.remember_cluster();
+            decoder.remember_slots(known.logical_slots.clone());
+        }
         let member = Member::new(settings, member_settings::first_settings(&context), memory, lease);
         let zookeeper =
             ZooKeeper::new(config, context.reloadable.current().certificates.ensemble.clone(), wake.clone());

@@ -21,11 +21,15 @@ use crate::context::Context;
 
 /// Timeout of one slot operation.
 const TIMEOUT: Duration = Duration::from_secs(600);
+/// The temporary slot with which a declared one is tried.
+const TRIAL: &str = "pgha_trial_slot";
 
 /// An operation on a slot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum SlotOperation {
-    /// By a primary, where the slot is missing.
+    /// By a primary, where the slot is new.
+    Try,
+    /// By a primary, once `status` lists the slot that it has tried.
     Create,
     /// By a standby, where the slot is behind.
     Advance,
@@ -39,6 +43,8 @@ type Outcomes = BTreeMap<SlotName, Result<(), String>>;
 pub(super) struct SlotWork {
     /// The logical slots whose loss a new primary would notice, and those that pgha does not keep.
     pub(super) usable: Option<BTreeSet<SlotName>>,
+    /// See [`Slots::creatable`](pgha_core::observation::Slots::creatable).
+    pub(super) creatable: BTreeSet<SlotName>,
     at_work: Option<(SlotOperation, JoinHandle<Outcomes>)>,
     failed: BTreeMap<SlotName, (SlotOperation, String)>,
 }
@@ -57,6 +63,12 @@ impl SlotWork {
         // It panicked, which has been logged.
         let Some(Ok(outcomes)) = work.now_or_never() else { return };
         for (slot, outcome) in outcomes {
+            if operation == SlotOperation::Try && outcome.is_ok() {
+                self.creatable.insert(slot.clone());
+            } else {
+                // A creation that has failed for the agent may have succeeded in the server.
+                self.creatable.remove(&slot);
+            }
             match outcome {
                 Ok(()) => self.failed.remove(&slot),
                 Err(why) => self.failed.insert(slot, (operation, why)),
@@ -68,34 +80,44 @@ impl SlotWork {
     fn findings(&mut self, role: &Role, is_kept: impl Fn(&SlotName) -> bool) -> Vec<Finding> {
         self.take_outcomes();
         let lasts = |slot: &SlotName, operation: SlotOperation| match role {
-            Role::Primary(primary) => operation == SlotOperation::Create && !primary.slots.has(slot),
+            Role::Primary(primary) => operation != SlotOperation::Advance && !primary.slots.has(slot),
             Role::Standby(standby) => operation == SlotOperation::Advance && standby.slots.has(slot),
         };
         self.failed.retain(|slot, (operation, _)| is_kept(slot) && lasts(slot, *operation));
+        self.creatable.retain(|slot| is_kept(slot) && lasts(slot, SlotOperation::Try));
         let failed = self.failed.iter();
         failed.map(|(slot, (_, why))| Finding::PermanentSlotFails { slot: slot.clone(), why: why.clone() }).collect()
     }
 }
 
 impl SlotWork {
-    /// The making of a logical slot waits for every transaction that runs.
-    pub(super) fn create_logical(&mut self, context: &Arc<Context>, slots: BTreeMap<SlotName, PermanentSlot>) {
-        let context = context.clone();
+    /// Like a creation, a trial waits for every running transaction. No consumer can mistake its slot for the declared one.
+    pub(super) fn try_logical(&mut self, context: &Arc<Context>, slots: BTreeMap<SlotName, PermanentSlot>) {
+        let sql = |_: &SlotName, plugin: &str| {
+            format!(
+                "SELECT pg_create_logical_replication_slot('{TRIAL}', {plugin}, temporary => true); \
+                 SELECT pg_drop_replication_slot('{TRIAL}')"
+            )
+        };
+        self.begin(SlotOperation::Try, create_each(context.clone(), slots, sql));
+    }
+
+    /// Each trial allows one attempt, whose outcome may be newer than the observation that has led to this call.
+    pub(super) fn create_logical(&mut self, context: &Arc<Context>, mut slots: BTreeMap<SlotName, PermanentSlot>) {
+        self.take_outcomes();
+        slots.retain(|name, _| self.creatable.contains(name));
+        if self.at_work.is_some() || slots.is_empty() {
+            return;
+        }
+        let failover = if context.config.postgres.version.has_failover_slots() { ", failover => true" } else { "" };
+        let sql = move |name: &SlotName, plugin: &str| {
+            format!("SELECT pg_create_logical_replication_slot('{name}', {plugin}{failover})")
+        };
+        let creation = create_each(context.clone(), slots, sql);
         self.begin(SlotOperation::Create, async move {
-            let failover = if context.config.postgres.version.has_failover_slots() { ", failover => true" } else { "" };
-            let mut outcomes = Outcomes::new();
-            for (name, kind) in slots {
-                let PermanentSlot::Logical { database, plugin } = kind else { continue };
-                let mut connection = Connection::to(&context.config, &database, Duration::from_secs(5));
-                let sql = format!(
-                    "SET statement_timeout = 0; SELECT pg_create_logical_replication_slot('{name}', {}{failover})",
-                    escape_literal(&plugin)
-                );
-                let done = connection.execute(&sql, TIMEOUT).await;
-                if done.is_ok() {
-                    tracing::info!(slot = %name, database, plugin, "created a permanent logical slot");
-                }
-                outcomes.insert(name, told("cannot be created on this member", done));
+            let outcomes = creation.await;
+            for (name, _) in outcomes.iter().filter(|(_, outcome)| outcome.is_ok()) {
+                tracing::info!(slot = %name, "created a permanent logical slot");
             }
             outcomes
         });
@@ -131,6 +153,23 @@ impl SlotWork {
         };
         self.findings(&running.role, is_kept)
     }
+}
+
+/// Runs `sql`, which gets a slot's name and its quoted plugin, in the database of each slot.
+async fn create_each(
+    context: Arc<Context>,
+    slots: BTreeMap<SlotName, PermanentSlot>,
+    sql: impl Fn(&SlotName, &str) -> String + Send + 'static,
+) -> Outcomes {
+    let mut outcomes = Outcomes::new();
+    for (name, kind) in slots {
+        let PermanentSlot::Logical { database, plugin } = kind else { continue };
+        let mut connection = Connection::to(&context.config, &database, Duration::from_secs(5));
+        let statements = format!("SET statement_timeout = 0; {}", sql(&name, &escape_literal(&plugin)));
+        let done = connection.execute(&statements, TIMEOUT).await;
+        outcomes.insert(name, told("cannot be created on this member", done));
+    }
+    outcomes
 }
 
 async fn advance(context: &Context, default: &mut Connection, slot: &SlotName, to: Lsn) -> Result<(), QueryError> {

@@ -209,6 +209,27 @@ async fn a_lost_slot_is_not_created_again_if_status_is_lost_too() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_declared_slot_outlasts_a_failover_while_it_waits_and_is_listed_before_it_exists() {
+    if !world::is_possible() {
+        return;
+    }
+    let mut world = logical_members(&["one", "two"]).await;
+    let slots = json!({"own": {"type": "logical", "database": "later", "plugin": "test_decoding"}});
+    world.configure("one", json!({"slots": slots})).await;
+    await_finding(&mut world, "one", "permanent_slot_fails").await;
+    world.member("one").power_off();
+    assert_eq!(world.await_primary(&["one"], SOON).await, "two");
+    assert_eq!(ask(&mut world, "two", KIND).await, "none");
+    let client = world.member("two").connect().await.unwrap();
+    client.batch_execute("CREATE DATABASE later").await.unwrap();
+    await_answer(&mut world, "two", KIND, "logical").await;
+    let zookeeper = zookeeper_client::Client::connect(&world.zookeeper_address()).await.unwrap();
+    let (status, _) = zookeeper.get_data("/service/test/status").await.unwrap();
+    let status: serde_json::Value = serde_json::from_slice(&status).unwrap();
+    assert!(status["pgha_logical_slots"]["own"].is_number(), "{status}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_unread_slot_that_sql_has_just_created_is_not_created_again() {
     if !world::is_possible() {
         return;

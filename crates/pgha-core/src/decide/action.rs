@@ -230,6 +230,8 @@ pub enum Action {
     SetSyncNames(String),
     /// Create the physical slots that members will stream through.
     CreateSlots(BTreeSet<SlotName>),
+    /// Create and drop a temporary slot like each of these, to learn that it can be created now; in the background.
+    TryLogicalSlots(BTreeMap<SlotName, PermanentSlot>),
     /// Create permanent logical slots, each in its database with its plugin; in the background.
     CreateLogicalSlots(BTreeMap<SlotName, PermanentSlot>),
     /// Create placeholders for these logical slots. On a standby they replace its copies. A failure does not stop a promotion.

@@ -115,16 +115,21 @@ pub(super) fn of_leader(view: &mut View<'_>, cluster: &Cluster, timeline: Timeli
     let mut actions = exchange(unused, wanted, slots, free);
     // A member without its slot comes first.
     let left = free.saturating_sub(without);
-    let missing: BTreeMap<SlotName, PermanentSlot> = (permanent.iter())
-        .filter(|(name, kind)| {
-            ***kind != PermanentSlot::Physical && !slots.has(name) && is_new(cluster, timeline, name)
-        })
-        .map(|(name, kind)| (SlotName::clone(name), PermanentSlot::clone(kind)))
-        .take(left)
-        .collect();
+    // A slot is listed before it is created, so that every later primary knows of it. It is tried before it is listed, so that a
+    // failover does not lose a slot that has been waiting for its database, its plugin or a long transaction.
+    let (announced, mut untried): (BTreeMap<SlotName, PermanentSlot>, BTreeMap<SlotName, PermanentSlot>) = (permanent
+        .iter())
+    .filter(|(name, kind)| ***kind != PermanentSlot::Physical && !slots.has(name))
+    .filter(|(name, _)| is_new(cluster, timeline, name) || cluster.is_announced(slots, name))
+    .map(|(name, kind)| (SlotName::clone(name), PermanentSlot::clone(kind)))
+    .take(left)
+    .partition(|(name, _)| cluster.is_announced(slots, name));
+    untried.retain(|name, _| !slots.creatable.contains(name));
     let idle = idle_of_delayed(cluster, primary);
-    if !(missing.is_empty() && idle.is_empty()) && is_due(view, CREATION) {
-        actions.push(if missing.is_empty() { Action::AdvanceSlots(idle) } else { Action::CreateLogicalSlots(missing) });
+    if !announced.is_empty() {
+        actions.push(Action::CreateLogicalSlots(announced));
+    } else if !(untried.is_empty() && idle.is_empty()) && is_due(view, TRIAL) {
+        actions.push(if untried.is_empty() { Action::AdvanceSlots(idle) } else { Action::TryLogicalSlots(untried) });
     }
     actions
 }
@@ -148,8 +153,8 @@ pub(super) fn of_members(view: &View<'_>, cluster: &Cluster, standby: &Standby) 
     (!missing.is_empty() && standby.closed.is_none()).then_some(Action::CreateSlots(missing))
 }
 
-/// The creation of a logical slot is retried after this many heartbeats.
-const CREATION: u64 = 10;
+/// A logical slot is tried again after this many heartbeats.
+const TRIAL: u64 = 10;
 
 fn is_due(view: &mut View<'_>, heartbeats: u64) -> bool {
     let (now, pause) = (view.now(), Millis(view.timing().heartbeat.0 * heartbeats));

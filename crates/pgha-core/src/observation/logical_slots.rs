@@ -10,6 +10,8 @@ use crate::wire::PermanentSlot;
 
 /// The recorded source of a slot that has a placeholder. It matches no copy, so the standbys drop theirs.
 const LOST: i32 = i32::MIN;
+/// The recorded source of a slot that the primary is about to create. For any other primary, the slot has existed.
+const ANNOUNCED: i32 = LOST + 1;
 
 impl Cluster {
     /// Whether a logical slot of this name is kept. A subscription whose table synchronization slot is missing starts that table
@@ -45,7 +47,7 @@ impl Cluster {
     }
 
     /// [`Status::logical_slots`](crate::wire::Status::logical_slots) as a primary on `timeline` with these slots renews it. A slot
-    /// stays listed for as long as it is declared.
+    /// is listed before its creation, and for as long as it is declared.
     pub fn established_slots(&self, timeline: Timeline, slots: &Slots) -> BTreeMap<SlotName, Option<i32>> {
         if self.config.is_none() {
             return self.status.logical_slots.clone();
@@ -54,8 +56,9 @@ impl Cluster {
             let dropped = self.status.logical_slots.get(name).copied();
             // A previous primary of an older version has published only the position.
             let published = self.status.timeline != Some(timeline) && self.status.slots.contains_key(name);
+            let announced = slots.creatable.contains(name).then_some(Some(ANNOUNCED));
             self.slot_record(timeline, slots, name)
-                .or_else(|| Some((name.clone(), dropped.or(published.then_some(None))?)))
+                .or_else(|| Some((name.clone(), dropped.or(published.then_some(None)).or(announced)?)))
         };
         self.settings().logical_slots().filter(|name| self.may_keep(name)).filter_map(entry).collect()
     }
@@ -86,6 +89,11 @@ impl Cluster {
     pub fn is_inherited(&self, timeline: Timeline, slot: &SlotName) -> bool {
         let recorded = self.status.recorded_slots();
         recorded.get(slot).is_some_and(|source| source.is_none() || self.status.timeline != Some(timeline))
+    }
+
+    /// Whether a slot is listed only because the primary with these slots is about to create it.
+    pub fn is_announced(&self, slots: &Slots, name: &SlotName) -> bool {
+        slots.creatable.contains(name) && self.status.logical_slots.get(name) == Some(&Some(ANNOUNCED))
     }
 
     /// Whether a physical slot that retains no WAL has the name of a logical slot that has existed.

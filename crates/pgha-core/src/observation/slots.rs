@@ -21,6 +21,9 @@ pub struct Slots {
     /// `synchronized_standby_slots`: consumers of failover slots get only WAL that all of these slots have confirmed.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub awaited: BTreeSet<SlotName>,
+    /// The declared logical slots that this primary's agent has tried with success, and has not attempted to create since.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub creatable: BTreeSet<SlotName>,
 }
 
 /// A replication slot.

@@ -25,7 +25,7 @@ pub struct Status {
     /// Slots of members, of those that are away too, that the leader keeps WAL for.
     #[serde(default, deserialize_with = "names", skip_serializing_if = "BTreeSet::is_empty")]
     pub retain_slots: BTreeSet<SlotName>,
-    /// Permanent logical slots that have existed on a primary, each with its [`Slot::source`](crate::observation::Slot::source), or
+    /// Permanent logical slots that may have existed on a primary, each with its [`Slot::source`](crate::observation::Slot::source), or
     /// with `None` if the primary has had neither the slot nor its placeholder. No agent creates them again. Ours alone.
     #[serde(
         default,

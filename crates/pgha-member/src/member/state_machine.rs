@@ -188,7 +188,8 @@ impl Member {
         let is_aside = |action: &Action| {
             matches!(
                 action,
-                Action::CreateLogicalSlots(_)
+                Action::TryLogicalSlots(_)
+                    | Action::CreateLogicalSlots(_)
                     | Action::CreatePlaceholders(_)
                     | Action::AdvanceSlots(_)
                     | Action::SetSlotSync(_)

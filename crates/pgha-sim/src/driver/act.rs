@@ -54,6 +54,7 @@ impl World {
                 self.arm_guard(host);
             }
             Action::CreateSlots(slots) => self.create_slots(host, slots),
+            Action::TryLogicalSlots(slots) => self.begin_slot_work(who, SlotWork::Try(slots.into_keys().collect())),
             Action::CreateLogicalSlots(slots) => {
                 self.begin_slot_work(who, SlotWork::Create(slots.into_keys().collect()));
             }

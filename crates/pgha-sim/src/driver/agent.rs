@@ -134,6 +134,8 @@ pub struct Agent {
     pub(super) late: Option<Late>,
     /// Work on slots is under way, beside its turns.
     pub(crate) works_on_slots: bool,
+    /// The logical slots that it has tried with success, and has not attempted to create since.
+    pub(crate) creatable: BTreeSet<SlotName>,
     /// It has started its Postgres as a standby, and has not reached ZooKeeper since.
     pub(crate) started_in_outage: bool,
     /// Its standby's `application_name` at the last decision, if a failsafe promise was valid then.

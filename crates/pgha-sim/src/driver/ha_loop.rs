@@ -1,6 +1,6 @@
 //! The simulated agent's loop: observe, call [`Member::step`], perform the effect, and report its result.
 
-use std::{rc::Rc, sync::Arc};
+use std::{collections::BTreeSet, rc::Rc, sync::Arc};
 
 use pgha_core::config::Tags;
 use pgha_core::decide::action::Action;
@@ -115,6 +115,7 @@ impl World {
             contact: None,
             late: None,
             works_on_slots: false,
+            creatable: BTreeSet::new(),
             promises: Promises::remembering(promise),
             separation: Separation::resume(host_state.step_downs),
             last: None,

@@ -131,7 +131,16 @@ impl World {
         let host = who.host;
         let now = self.clock(host);
         let death = self.hosts[host].agent.as_deref_mut().and_then(|agent| agent.dying.take());
-        let postgres = self.look(who);
+        let mut postgres = self.look(who);
+        if let (Postgres::Running(running), Some(agent)) = (&mut postgres, self.agent(who)) {
+            match &mut running.role {
+                Role::Primary(primary) => {
+                    agent.creatable.retain(|slot| !primary.slots.has(slot));
+                    primary.slots.creatable.clone_from(&agent.creatable);
+                }
+                Role::Standby(_) => agent.creatable.clear(),
+            }
+        }
         let failing = self.failing(host, &postgres);
         let logins = self.failing_logins(host, &postgres);
         let obstacles = self.obstacles(host, &postgres);

@@ -10,9 +10,9 @@ use crate::world::World;
 pub fn check(world: &mut World, index: usize, host: usize, from: u64) {
     let consumer = &world.consumers[index];
     let Some(data) = &world.hosts[host].pg.data else { return };
-    let Some(has) = consumer.known(&world.wal, data.at).filter(|_| consumer.logical) else { return };
+    // Its snapshot may have been taken as soon as the slot existed, before any read.
     let made = consumer.made.iter().filter_map(|made| world.wal.shared(data.at, *made)).max();
-    let known = made.map_or(has, |made| made.max(has));
+    let Some(known) = consumer.known(&world.wal, data.at).max(made).filter(|_| consumer.logical) else { return };
     if from <= known {
         return;
     }

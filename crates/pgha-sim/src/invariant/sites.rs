@@ -97,6 +97,7 @@ pub fn check_write(world: &mut World, host: usize, before: &Cluster) {
             consumer.has.extend(&theirs.has);
             consumer.made.extend(&theirs.made);
             consumer.settled = 0;
+            consumer.is_unheard_of = !after.status.recorded_slots().contains_key(&consumer.slot);
         }
         world.reached.mark(if by_token { "site switchover" } else { "site promotion" });
         if by_token && is_stale {

@@ -21,8 +21,8 @@ pub struct Consumer {
     pub made: Vec<Position>,
     /// A primary has published the slot's position, and no restore or upgrade has replaced `status` since.
     pub published: bool,
-    /// It had not when an agent last ordered the slot's creation.
-    pub ordered_as_new: bool,
+    /// Its site was promoted without having heard of the slot from the other site.
+    pub is_unheard_of: bool,
     /// How many attempts in a row found the slot invalidated or missing.
     pub errors: u32,
     /// What it had confirmed in time for every member to know it at the end.
@@ -41,7 +41,7 @@ impl Consumer {
             has: Vec::new(),
             made: Vec::new(),
             published: false,
-            ordered_as_new: false,
+            is_unheard_of: false,
             errors: 0,
             settled: 0,
             reads: None,

@@ -266,6 +266,8 @@ impl Slots {
 /// Work on slots that an agent does beside its turns.
 #[derive(Debug, Clone)]
 pub enum SlotWork {
+    /// Logical slots are tried on a primary.
+    Try(BTreeSet<SlotName>),
     /// Logical slots are made on a primary.
     Create(BTreeSet<SlotName>),
     /// Slots of a standby are moved on.

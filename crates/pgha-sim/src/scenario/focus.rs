@@ -29,6 +29,8 @@ pub enum Focus {
     NewData,
     /// A failover loses a logical slot together with the znode `status`, which lists it.
     LostStatus,
+    /// A failover comes while a declared logical slot cannot be created, and another right after its creation.
+    NewSlot,
 }
 
 impl Focus {
@@ -44,7 +46,10 @@ impl Focus {
 
     /// Whether its invariant holds only without other faults. A failover, for example, may lose a slot.
     pub(super) fn excludes_other_faults(self) -> bool {
-        matches!(self, Self::SlowPromotion | Self::SlotHandover | Self::FailoverSlots | Self::LostStatus)
+        matches!(
+            self,
+            Self::SlowPromotion | Self::SlotHandover | Self::FailoverSlots | Self::LostStatus | Self::NewSlot
+        )
     }
 
     /// Sets what the rule needs.
@@ -56,7 +61,7 @@ impl Focus {
                 settings.maximum_lag_on_failover = 300;
                 settings.maximum_lag_on_syncnode = None;
             }
-            Self::ChangedSlot | Self::SlotHandover | Self::FailoverSlots | Self::LostStatus => {
+            Self::ChangedSlot | Self::SlotHandover | Self::FailoverSlots | Self::LostStatus | Self::NewSlot => {
                 let logical = PermanentSlot::Logical { database: "app".to_owned(), plugin: "pgoutput".to_owned() };
                 settings.slots.extend(SlotName::parse("cdc").map(|name| (name, logical)));
             }
@@ -102,6 +107,10 @@ impl Focus {
                     plan(0, 20, Fault::Power(LEADER));
                     (0..members).for_each(|member| plan(1, 1, Fault::DropSlotCopies(member)));
                     plan(1, 1, Fault::Mistake(Mistake::Damage(Damage::Status)));
+                }
+                Self::NewSlot => {
+                    plan(0, 20, Fault::Power(LEADER));
+                    plan(45, 1, Fault::Ambush(Moment::NewSlot, Strike::Power));
                 }
                 Self::FailoverSlots => {
                     // The consumer still reaches the primary when its standbys no longer do.

@@ -45,6 +45,8 @@ pub enum Moment {
     Copy,
     /// A rewind or a clone has ended, and its data has not been started.
     NewData,
+    /// An agent has created a logical slot.
+    NewSlot,
     /// The record of synchronous standbys was written.
     SyncRecord,
     /// Somebody took the leadership.

@@ -418,6 +418,7 @@ impl World {
             Moment::Rewind => "struck in a rewind",
             Moment::Copy => "struck in a copy",
             Moment::NewData => "struck after a rewind or a clone",
+            Moment::NewSlot => "struck at the creation of a slot",
             Moment::SyncRecord => "struck at a change of the synchronous record",
             Moment::Take => "struck after taking the leadership",
             Moment::Stop => "struck at a handover",

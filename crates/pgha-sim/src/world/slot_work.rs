@@ -9,7 +9,7 @@ use crate::invariant;
 use crate::model::network::CLIENTS;
 use crate::model::postgres::{Life, Server};
 use crate::model::slots::{Kind, MOST, Slot, SlotWork};
-use crate::scenario::Sites;
+use crate::scenario::{Focus, Moment, Sites};
 use crate::world::World;
 
 /// Errors that a consumer gets before an operator recreates its slot.
@@ -63,9 +63,6 @@ impl World {
         let Some(agent) = self.agent(who) else { return };
         if !std::mem::replace(&mut agent.works_on_slots, true) {
             // Decoding all the WAL in between may take its time, as may transactions that a new slot waits for.
-            if matches!(work, SlotWork::Create(_)) {
-                self.consumers.iter_mut().for_each(|consumer| consumer.ordered_as_new = !consumer.published);
-            }
             let most = if self.rng.u8(0..32) == 0 { 8000 } else { 100 };
             let takes = self.between(2, most);
             self.later(takes, Event::SlotWork { who, work: Box::new(work) });
@@ -75,25 +72,36 @@ impl World {
     pub(crate) fn slot_work(&mut self, who: Who, work: SlotWork) {
         let Some(agent) = self.agent(who) else { return };
         agent.works_on_slots = false;
-        let (host, now) = (who.host, self.now);
+        if let SlotWork::Create(slots) = &work {
+            agent.creatable.retain(|name| !slots.contains(name));
+        }
+        let (host, now, lacks_plugin) = (who.host, self.now, self.lacks_plugin());
         let pg = &mut self.hosts[host].pg;
         let (Some(data), Some(server)) = (&mut pg.data, &pg.server) else { return };
         if server.life != Life::Running {
             return;
         }
         match work {
-            SlotWork::Create(slots) if server.primary => {
+            SlotWork::Try(slots) if server.primary && !lacks_plugin => {
+                if let Some(agent) = self.agent(who) {
+                    agent.creatable.extend(slots);
+                }
+            }
+            SlotWork::Create(slots) if server.primary && !lacks_plugin => {
                 let at = data.at;
                 for name in &slots {
                     data.slots.create(name.clone(), Slot::logical(at.lsn, 0, self.scenario.has_failover_slots()));
                 }
                 self.say(|world| format!("{}: makes {slots:?} at {at:?}", world.names[host]));
-                for consumer in self.consumers.iter_mut().filter(|it| it.ordered_as_new && slots.contains(&it.slot)) {
-                    consumer.made.push(at);
+                for consumer in self.consumers.iter_mut().filter(|it| slots.contains(&it.slot)) {
+                    if std::mem::take(&mut consumer.is_unheard_of) || consumer.made.is_empty() {
+                        consumer.made.push(at);
+                    }
                 }
+                self.spring(Moment::NewSlot, host);
             }
             // Postgres 15 makes none on a standby.
-            SlotWork::Create(_) => {}
+            SlotWork::Try(_) | SlotWork::Create(_) => {}
             SlotWork::Advance(slots) => {
                 let end = server.replayed(data, now);
                 for (name, to) in slots {
@@ -101,6 +109,14 @@ impl World {
                 }
             }
         }
+    }
+
+    /// With [`Focus::NewSlot`], no logical slot can be created before the ambush is set.
+    fn lacks_plugin(&self) -> bool {
+        self.scenario.focus == Some(Focus::NewSlot)
+            && !self.faults_over
+            && self.ambushes.iter().all(|(moment, _)| *moment != Moment::NewSlot)
+            && self.consumers.iter().all(|consumer| consumer.creates_slot || consumer.made.is_empty())
     }
 
     /// A consumer's turn: it reads on, connects, or stays away for a while.

@@ -260,13 +260,41 @@ fn a_logical_slot_is_created_only_once() {
     assert_eq!(actions(&all, None), []);
     let established = all.established_slots(Timeline(1), &Slots::default());
     (all.status.timeline, all.status.slots) = (Some(Timeline(1)), [].into());
-    assert!(matches!(actions(&all, None)[..], [Action::CreateLogicalSlots(_)]));
+    assert!(matches!(actions(&all, None)[..], [Action::TryLogicalSlots(_)]));
     all.status.logical_slots = established;
     assert_eq!(actions(&all, None), [Action::CreatePlaceholders([cdc.clone()].into())]);
     assert_eq!(actions(&all, Some(Slot { invalidated: true, ..Slot::default() })), []);
     assert_eq!(all.established_slots(Timeline(1), &Slots::default()), all.status.logical_slots);
     all.config = cluster(Some("me")).config;
     assert_eq!(all.established_slots(Timeline(1), &Slots::default()), [].into(), "it is no longer declared");
+}
+
+#[test]
+fn a_logical_slot_is_tried_then_listed_then_created() {
+    let cdc = SlotName::parse("cdc").unwrap();
+    let mut all = Cluster { config: with_permanent_slots().config, ..cluster(Some("me")) };
+    all.status.timeline = Some(Timeline(1));
+    let (untried, tried) = (Slots::default(), Slots { creatable: [cdc.clone()].into(), ..Slots::default() });
+    let look = |all: &Cluster, own: &Slots| {
+        let mut obs = holding(all, &[("peer", true), ("backup", false)]);
+        let Postgres::Running(running) = &mut obs.postgres else { unreachable!() };
+        let Role::Primary(primary) = &mut running.role else { unreachable!() };
+        primary.slots.creatable.clone_from(&own.creatable);
+        let is_lost = found(&Memory::default(), &obs).iter().any(|it| it.contains("slot cdc is missing"));
+        (decided(&obs).actions, is_lost)
+    };
+    let declared = || [(cdc.clone(), with_permanent_slots().settings().slots[&cdc].clone())].into();
+    assert_eq!(look(&all, &untried), (vec![Action::TryLogicalSlots(declared())], false));
+    assert!(all.established_slots(Timeline(1), &untried).is_empty(), "a failover loses nothing while the trial fails");
+    assert_eq!(look(&all, &tried), (vec![], false));
+    all.status.logical_slots = all.established_slots(Timeline(1), &tried);
+    assert_eq!(look(&all, &tried), (vec![Action::CreateLogicalSlots(declared())], false));
+    assert_eq!(look(&all, &untried), (vec![], true), "it may have been created and dropped");
+    assert_eq!(all.established_slots(Timeline(2), &untried), [(cdc.clone(), None)].into(), "a successor inherits it");
+    // A client has created and dropped the slot during the trial.
+    all.status.logical_slots.insert(cdc.clone(), Some(7));
+    all.status.logical_slots = all.established_slots(Timeline(1), &tried);
+    assert_eq!(look(&all, &tried), (vec![], true));
 }
 
 #[test]

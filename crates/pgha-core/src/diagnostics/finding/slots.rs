@@ -26,7 +26,10 @@ pub(super) fn lost(cluster: &Cluster, primary: &Primary) -> Vec<Finding> {
             None if cluster.is_placeholder(&primary.slots, slot) => {
                 "is missing (this member had no usable copy when it became the primary), and a physical slot holds its name"
             }
-            None if cluster.status.logical_slots.contains_key(slot) => "is missing (it was dropped)",
+            None if cluster.is_announced(&primary.slots, slot) => return None,
+            None if cluster.status.logical_slots.contains_key(slot) => {
+                "is missing (it was dropped, or its creation was interrupted)"
+            }
             Some(_) | None => return None,
         };
         Some(Finding::LogicalSlotLost { slot: slot.clone(), how })
