@@ -117,13 +117,12 @@ pub(super) fn of_leader(view: &mut View<'_>, cluster: &Cluster, timeline: Timeli
     let left = free.saturating_sub(without);
     // A slot is listed before it is created, so that every later primary knows of it. It is tried before it is listed, so that a
     // failover does not lose a slot that has been waiting for its database, its plugin or a long transaction.
-    let (announced, mut untried): (BTreeMap<SlotName, PermanentSlot>, BTreeMap<SlotName, PermanentSlot>) = (permanent
-        .iter())
-    .filter(|(name, kind)| ***kind != PermanentSlot::Physical && !slots.has(name))
-    .filter(|(name, _)| is_new(cluster, timeline, name) || cluster.is_announced(slots, name))
-    .map(|(name, kind)| (SlotName::clone(name), PermanentSlot::clone(kind)))
-    .take(left)
-    .partition(|(name, _)| cluster.is_announced(slots, name));
+    let missing = (permanent.iter())
+        .filter(|(name, kind)| ***kind != PermanentSlot::Physical && !slots.has(name))
+        .filter(|(name, _)| is_new(cluster, timeline, name) || cluster.is_announced(slots, name))
+        .map(|(name, kind)| (SlotName::clone(name), PermanentSlot::clone(kind)));
+    let (announced, mut untried): (BTreeMap<SlotName, PermanentSlot>, BTreeMap<SlotName, PermanentSlot>) =
+        missing.take(left).partition(|(name, _)| cluster.is_announced(slots, name));
     untried.retain(|name, _| !slots.creatable.contains(name));
     let idle = idle_of_delayed(cluster, primary);
     if !announced.is_empty() {
