@@ -305,14 +305,14 @@ pub(super) async fn prepare(
 ) -> Result<(), CalledOff> {
     let mut deadline = Instant::now() + how.timeout;
     let left = |deadline: Instant| deadline.saturating_duration_since(Instant::now());
-    let prepares_archive = how.prepared && context.conf.archive().is_some();
     let flush = async {
         if how.prepared {
             checkpoint(connection, postmaster).await;
         }
-        if prepares_archive && how.last_wal != LastWal::Archived {
+        if how.prepared && context.conf.archive().is_some() && how.last_wal != LastWal::Archived {
             archive_backlog(&context.config.postgres.data_dir, left(deadline)).await;
         }
+        fill_segment(context, connection, how, left(deadline)).await;
     };
     let (mut drain, ()) = tokio::join!(PoolerDrain::open(context, how.drain), flush);
     if let Some(drain) = &mut drain {
@@ -324,15 +324,20 @@ pub(super) async fn prepare(
     }
     context.stopping.store(true, Ordering::Relaxed);
     context.balancers.turn_away(left(deadline)).await;
-    let filling = if how.awaits_site { 2 * FILLING } else { FILLING };
-    if let Some(size) = context.segment_size().filter(|_| prepares_archive)
-        && let Err(error) = last_segment::fill(connection, size, how.awaits_site, filling.min(left(deadline))).await
-    {
-        tracing::debug!(%error, "cannot fill the last WAL segment; the shutdown will take longer");
-    }
+    // New clients wait from here on. Only busy writers have begun another segment since the first fill.
+    fill_segment(context, connection, how, left(deadline)).await;
     match drain {
         Some(drain) => drain.finish().await,
         None => Ok(()),
+    }
+}
+
+async fn fill_segment(context: &Context, connection: &mut Connection, how: Stop, left: Duration) {
+    let filling = if how.awaits_site { 2 * FILLING } else { FILLING };
+    if let Some(size) = context.segment_size().filter(|_| how.prepared && context.conf.archive().is_some())
+        && let Err(error) = last_segment::fill(connection, size, how.awaits_site, filling.min(left)).await
+    {
+        tracing::debug!(%error, "cannot fill the last WAL segment; the shutdown will take longer");
     }
 }
 
