@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
+use super::access::Access;
 use crate::host::disk::available_bytes;
 use crate::host::remote::Remote;
 use crate::host::sql::{Psql, literal};
@@ -33,7 +34,7 @@ pub(super) struct Server<'a> {
 /// The result of `contents.sql`.
 #[derive(Debug, Deserialize)]
 pub(super) struct Contents {
-    pub(super) connection_limit: i32,
+    pub(super) access: Access,
     roles: BTreeSet<String>,
     pub(super) extensions: BTreeSet<String>,
     pub(super) subscriptions: Vec<String>,

@@ -175,13 +175,14 @@ impl<'a> Restore<'a> {
         let (finish, sent) = (lookup_in_loaded_database(cluster), Cell::new(0));
         let load = async {
             let state = || format!("{} transferred", size(sent.get()));
-            let loaded = unless_interrupted(hosts, primary, LOAD, state, transfer.load(&finish, &sent)).await;
+            let loaded =
+                unless_interrupted(hosts, primary, LOAD, state, transfer.load(&contents.access, &finish, &sent)).await;
             loaded.unwrap_or_else(|| Err(primary.failure(LOAD, "interrupted")))
         };
         let mut result = hosts.timed_step(primary, LOAD, load).await;
         if result.is_ok() {
             let logins = restored_database_query(cluster, hosts.blueprint.secrets.replication_user());
-            let rename = transfer.publish(new_name, contents.connection_limit, &logins, replaced);
+            let rename = transfer.publish(new_name, &contents.access, &logins, replaced);
             result = hosts.timed_step(primary, RENAME, rename).await;
         }
         if result.is_err() && transfer.discard().await.is_err() {

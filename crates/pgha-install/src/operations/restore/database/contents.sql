@@ -2,7 +2,12 @@
 -- The names of roles and tablespaces need not be in its encoding.
 SET client_encoding = SQL_ASCII;
 SELECT json_build_object(
-    'connection_limit', datconnlimit,
+    'access', json_build_object(
+        'owner', pg_get_userbyid(datdba), 'connection_limit', datconnlimit, 'is_template', datistemplate,
+        'grants', CASE WHEN datacl IS NOT NULL THEN ARRAY(
+            SELECT json_build_object('grantor', pg_get_userbyid(grantor), 'grantee', pg_get_userbyid(nullif(grantee, 0)),
+                'privilege', privilege_type, 'is_grantable', is_grantable)
+            FROM aclexplode(datacl) WITH ORDINALITY ORDER BY ordinality) END),
     'roles', ARRAY(
         SELECT rolname FROM pg_roles r
         WHERE r.oid IN (SELECT setrole FROM pg_db_role_setting WHERE setdatabase = d.oid)

@@ -51,7 +51,7 @@ $$;
 CREATE PROCEDURE pgha_restore.suspend_event_triggers() LANGUAGE sql AS $$
     WITH saved AS (
         INSERT INTO pgha_restore.event_triggers SELECT oid, evtenabled FROM pg_event_trigger
-        WHERE evtenabled IN ('A', 'R') AND evtname <> 'pgha_restore' RETURNING oid)
+        WHERE evtenabled IN ('A', 'R') AND evtname NOT IN ('pgha_restore', 'pgha_restore_lend', 'pgha_restore_reclaim') RETURNING oid)
     UPDATE pg_event_trigger SET evtenabled = 'O' WHERE oid IN (TABLE saved)
 $$;
 
@@ -90,10 +90,42 @@ CREATE PROCEDURE pgha_restore.enforce(is_enforced bool) LANGUAGE sql AS $$
     UPDATE pg_default_acl SET defaclobjtype = CASE WHEN is_enforced THEN 'L' ELSE 'l' END WHERE defaclobjtype IN ('L', 'l');
 $$;
 
+-- The final owner may need the privileges of pg_database_owner. It owns the database within a transaction, so no other session sees that.
+CREATE PROCEDURE pgha_restore.set_owner(owner text) LANGUAGE sql AS $$
+    UPDATE pg_database SET datdba = (SELECT oid FROM pg_roles WHERE rolname = owner) WHERE datname = current_database()
+$$;
+
+-- A dump grants as the grantor, who needs USAGE on the schema.
+CREATE FUNCTION pgha_restore.own_during_grant() RETURNS event_trigger SECURITY DEFINER LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    IF session_user <> current_user THEN
+        CALL pgha_restore.set_owner(CASE TG_EVENT WHEN 'ddl_command_start' THEN current_setting('pgha_restore.owner') ELSE current_user END);
+    END IF;
+END $$;
+
+CREATE FUNCTION pgha_restore.properties() RETURNS text LANGUAGE sql AS $$
+    SELECT (datdba, datconnlimit, datistemplate, datacl, setconfig, shobj_description(oid, 'pg_database'))::text
+    FROM pg_database LEFT JOIN pg_db_role_setting ON (setdatabase, setrole) = (oid, 0) WHERE datname = current_database()
+$$;
+
+-- For a statement that runs an owner's code.
+CREATE PROCEDURE pgha_restore.run_owned(statement text) LANGUAGE plpgsql AS $$
+DECLARE
+    properties text;
+BEGIN
+    CALL pgha_restore.set_owner(current_setting('pgha_restore.owner'));
+    properties := pgha_restore.properties();
+    EXECUTE statement;
+    IF pgha_restore.properties() <> properties THEN
+        RAISE '% calls a function that alters the database while it is loaded; dump it from a side copy (--copy HOST)', statement;
+    END IF;
+    CALL pgha_restore.set_owner(current_user);
+END $$;
+
 -- Between the definitions and the rows. The session's replication role keeps foreign keys and ordinary triggers from firing.
 CREATE PROCEDURE pgha_restore.suspend_tables() LANGUAGE plpgsql AS $$
 BEGIN
-    DROP EVENT TRIGGER pgha_restore;
+    DROP EVENT TRIGGER pgha_restore, pgha_restore_lend, pgha_restore_reclaim;
     CALL pgha_restore.suspend_event_triggers();
     INSERT INTO pgha_restore.triggers SELECT oid, tgenabled FROM pg_trigger WHERE tgenabled IN ('A', 'R');
     UPDATE pg_trigger SET tgenabled = 'O' WHERE tgenabled IN ('A', 'R');
@@ -125,3 +157,7 @@ CREATE EVENT TRIGGER pgha_restore ON ddl_command_end
     WHEN TAG IN ('CREATE EXTENSION', 'CREATE FUNCTION', 'CREATE DOMAIN', 'ALTER DOMAIN', 'CREATE OPERATOR CLASS', 'ALTER OPERATOR FAMILY')
     EXECUTE FUNCTION pgha_restore.suspend_definition();
 ALTER EVENT TRIGGER pgha_restore ENABLE ALWAYS;
+CREATE EVENT TRIGGER pgha_restore_lend ON ddl_command_start WHEN TAG IN ('GRANT') EXECUTE FUNCTION pgha_restore.own_during_grant();
+CREATE EVENT TRIGGER pgha_restore_reclaim ON ddl_command_end WHEN TAG IN ('GRANT') EXECUTE FUNCTION pgha_restore.own_during_grant();
+ALTER EVENT TRIGGER pgha_restore_lend ENABLE ALWAYS;
+ALTER EVENT TRIGGER pgha_restore_reclaim ENABLE ALWAYS;

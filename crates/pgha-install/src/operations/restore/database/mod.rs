@@ -2,6 +2,7 @@
 //!
 //! It is loaded under a staging name and renamed at the end, so its own name never has a part of it.
 
+mod access;
 mod catalog;
 mod command;
 #[cfg(test)]

@@ -47,8 +47,8 @@ async fn restore_under(
     transfer.discard().await?;
     transfer.primary.check_objects(&contents).await?;
     transfer.primary.check_room(&contents).await?;
-    Box::pin(transfer.load("", &Cell::new(0))).await?;
-    Box::pin(transfer.publish(name, contents.connection_limit, &logins, replaced)).await?;
+    Box::pin(transfer.load(&contents.access, "", &Cell::new(0))).await?;
+    Box::pin(transfer.publish(name, &contents.access, &logins, replaced)).await?;
     Ok(left_out)
 }
 
@@ -72,8 +72,9 @@ async fn a_database_returns_with_its_properties_and_without_its_subscriptions() 
                 "CREATE EXTENSION citext; CREATE SUBSCRIPTION feed CONNECTION 'host=/none' PUBLICATION p WITH (connect = false);
                  SET ROLE app; CREATE TABLE t (id serial PRIMARY KEY, word citext); GRANT SELECT ON t TO other;
                  INSERT INTO t (word) SELECT 'é' || n FROM generate_series(1, 200000) n; SELECT lo_from_bytea(0, 'large');
+                 CREATE MATERIALIZED VIEW café AS SELECT 1;
                  REVOKE CONNECT ON DATABASE shop FROM PUBLIC; GRANT CONNECT, CREATE ON DATABASE shop TO other;
-                 COMMENT ON DATABASE shop IS 'it''s'; ALTER DATABASE shop CONNECTION LIMIT 7; RESET ROLE;
+                 COMMENT ON DATABASE shop IS 'it''s é'; ALTER DATABASE shop CONNECTION LIMIT 7; RESET ROLE;
                  ALTER DATABASE shop SET search_path = 'a b', public; ALTER DATABASE shop SET statement_timeout = 1;
                  ALTER DATABASE shop SET default_transaction_read_only = on; ALTER DATABASE shop SET role = other;
                  ALTER ROLE app IN DATABASE shop SET work_mem = '7MB';
@@ -116,6 +117,70 @@ async fn public_can_connect_only_if_the_original_and_the_inventory_allow_it() {
             assert_eq!(live.sql("postgres", &query), admitted, "{name}");
             side.sql("postgres", &format!("DROP DATABASE pgha_restoring_{}", transfer.requested.as_second()));
         }
+    }))
+    .await;
+}
+
+#[tokio::test]
+async fn only_a_superuser_can_use_or_alter_the_staging_database() {
+    Box::pin(with_servers(async |side, live, transfer| {
+        let properties = |server: &Postgres, name: &str| {
+            let query = format!(
+                "SELECT datdba::regrole, datacl, datconnlimit, datistemplate, setrole::regrole, setconfig \
+                 FROM pg_database JOIN pg_db_role_setting ON setdatabase = oid WHERE datname = '{name}' ORDER BY setrole"
+            );
+            server.sql("postgres", &query)
+        };
+        live.sql("postgres", "ALTER ROLE app LOGIN CREATEDB; ALTER ROLE other LOGIN");
+        side.sql("postgres", "CREATE DATABASE shop OWNER app");
+        side.sql("shop", include_str!("database_owner.sql"));
+        let before = properties(side, "shop");
+        let staging = format!("pgha_restoring_{}", transfer.requested.as_second());
+
+        // The first run is interrupted before the rename.
+        for is_resumed in [false, true] {
+            let (contents, _) = Box::pin(transfer.prepare("shop")).await.unwrap();
+            transfer.discard().await.unwrap();
+            Box::pin(transfer.load(&contents.access, "", &Cell::new(0))).await.unwrap();
+            for (role, sql, refusal) in [
+                ("app", format!("ALTER DATABASE {staging} CONNECTION LIMIT -1"), "must be owner"),
+                ("app", format!("ALTER DATABASE {staging} SET work_mem = 64"), "must be owner"),
+                ("app", format!("ALTER DATABASE {staging} RENAME TO mine"), "must be owner"),
+                ("app", format!("DROP DATABASE {staging}"), "must be owner"),
+                ("app", format!("CREATE DATABASE mine TEMPLATE {staging}"), "permission denied"),
+                ("app", format!("\\connect {staging}"), "too many connections"),
+                ("other", format!("GRANT CREATE ON DATABASE {staging} TO app"), "no privileges were granted"),
+            ] {
+                let output = live.sh(&format!("psql -X -U {role} -c {} postgres 2>&1 || true", quote(&sql)));
+                assert!(output.contains(refusal), "{sql}: {output}");
+            }
+            if is_resumed {
+                Box::pin(transfer.publish("copy", &contents.access, "SELECT WHERE false", None)).await.unwrap();
+            }
+        }
+        assert_eq!(properties(live, "copy"), before);
+        let derived = "TABLE m; SELECT count(*) FROM pg_stats WHERE tablename = 'shifted'; \
+            SELECT has_table_privilege('other', 'lent', 'SELECT')";
+        assert_eq!(live.sql("copy", derived), "1\n1\nt\n");
+    }))
+    .await;
+}
+
+#[tokio::test]
+async fn an_owners_function_cannot_open_the_staging_database() {
+    Box::pin(with_servers(async |side, live, transfer| {
+        side.sql("postgres", "CREATE DATABASE shop OWNER app");
+        side.sql(
+            "shop",
+            "SET ROLE app; CREATE FUNCTION lift() RETURNS int LANGUAGE plpgsql AS $$
+             BEGIN EXECUTE format('ALTER DATABASE %I CONNECTION LIMIT -1', current_database()); RETURN 1; END $$;
+             CREATE MATERIALIZED VIEW m AS SELECT lift();",
+        );
+
+        let failure = Box::pin(restore(transfer, "shop", None)).await.unwrap_err();
+        assert!(failure.cause.contains("public.m calls a function that alters the database"), "{failure}");
+        let staged = "SELECT datdba::regrole, datconnlimit FROM pg_database WHERE datname ~ '^pgha_restoring'";
+        assert_eq!(live.sql("postgres", staged), "postgres|0\n");
     }))
     .await;
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use pgha_ssh::quote;
 
+use super::access::Access;
 use super::catalog::{CHECK, Contents, Server};
 use crate::host::sql::{Psql, identifier, literal};
 use crate::output::event::Failure;
@@ -21,7 +22,8 @@ const DEFAULTS: &str = "SELECT set_config(name, boot_val, false) FROM pg_setting
 /// For all later sessions in the side copy, where a login trigger would run as a superuser.
 const NO_EVENT_TRIGGERS: &str =
     r"SELECT 'ALTER ROLE CURRENT_USER SET event_triggers = off' FROM pg_settings WHERE name = 'event_triggers' \gexec";
-const REINDEX: &str = r"SELECT 'REINDEX INDEX ' || indexrelid::regclass FROM pg_index WHERE NOT indislive \gexec";
+const REINDEX: &str = "SELECT format('CALL pgha_restore.run_owned(%L)', 'REINDEX INDEX ' || indexrelid::regclass) \
+    FROM pg_index WHERE NOT indislive \\gexec";
 /// Digits follow it.
 const STAGING: &str = "pgha_restoring_";
 const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -95,27 +97,27 @@ impl Transfer<'_> {
         self.primary.psql.clone().timeout(LONG_TIMEOUT).run(self.primary.remote, LOAD, &sql).await.map(drop)
     }
 
-    /// Only superusers can connect to the result. `finish` runs in it, and `sent` counts the bytes.
-    pub(super) async fn load(&self, finish: &str, sent: &Cell<u64>) -> Result<(), Failure> {
+    /// Only superusers can connect to the result or alter it. `finish` runs in it, and `sent` counts the bytes.
+    pub(super) async fn load(&self, access: &Access, finish: &str, sent: &Cell<u64>) -> Result<(), Failure> {
         let (Server { remote, psql }, staging) = (&self.primary, self.staging());
         // Only the rename waits for a standby. A user mapping has a password.
         let sink = psql.clone().on(remote.host).set("synchronous_commit", "local").set("temp_file_limit", "-1");
         let sink = sink.confidential();
-        // No schema has this name, which leaves the database's own properties and privileges.
-        let create = sink.client("pg_restore", "-w --exit-on-error --create --schema=pg_none --dbname=postgres");
-        self.pipe(&self.dump("-Fc -Z0 --schema-only -B --exclude-schema='*'"), &create, sent).await?;
-        let close = format!("ALTER DATABASE {staging} CONNECTION LIMIT 0; {}", terminate(&self.is_staged()));
-        psql.run(remote, LOAD, &close).await?;
+        let reader = |psql: &Psql| format!("{} -c {} -f - >/dev/null", psql.command(), quote(DEFAULTS));
+        let source = self.source();
+        // `psql` omits bytes that are invalid in the encoding with which a command began.
+        let printed =
+            |query: &str| format!("{} -c 'SET client_encoding = SQL_ASCII' -c {}", source.command(), quote(query));
+        self.pipe(&printed(include_str!("create.sql")), &reader(&sink), sent).await?;
 
         // Keeps foreign keys and ordinary triggers from firing. `load.sql` suspends the rest.
         let sink = sink.database(&staging).set("session_replication_role", "replica").set("jit", "off");
+        let sink = sink.set("pgha_restore.owner", &access.owner);
         // REINDEX waits for autovacuum.
         let sink = sink.set("client_min_messages", "error").set("lock_timeout", "0").timeout(LONG_TIMEOUT);
         let run = async |sql: &str| sink.run(remote, LOAD, &format!("{DEFAULTS}\n{sql}")).await.map(drop);
-        let reader = |psql: &Psql| format!("{} -c {} -f - >/dev/null", psql.command(), quote(DEFAULTS));
         // The stubs of `load.sql` read their call stack. Indexes and materialized views need the database's own settings.
         let (load, populate) = (reader(&alike(&sink).set("lc_messages", "C")), reader(&sink));
-        let source = self.source();
         let (ordinary, generated) = (generated_columns(""), generated_columns("s"));
 
         run(include_str!("load.sql")).await?;
@@ -129,8 +131,7 @@ impl Transfer<'_> {
         rows.and(source.run(self.copy.remote, LOAD, &generated).await)?;
 
         run(&format!("{generated}CALL pgha_restore.resume();\n{REINDEX}")).await?;
-        let refresh = format!("{} -c {}", source.command(), quote(include_str!("refresh.sql")));
-        self.pipe(&refresh, &populate, sent).await?;
+        self.pipe(&printed(include_str!("refresh.sql")), &populate, sent).await?;
         run(&format!("{finish}\n{}", include_str!("finish.sql"))).await
     }
 
@@ -156,30 +157,31 @@ impl Transfer<'_> {
         }
     }
 
-    /// Gives the loaded database its name, in one transaction with the rename of the one that has had it.
+    /// Gives the loaded database its name, owner and privileges, in one transaction with the rename of the one that has had it.
     ///
     /// If `PUBLIC` can connect to it, that transaction also runs the statements that the query `logins` returns for its OID.
     pub(super) async fn publish(
         &self,
         name: &str,
-        limit: i32,
+        access: &Access,
         logins: &str,
         replaced: Option<&Replaced>,
     ) -> Result<(), Failure> {
         let (Server { remote, psql }, staging, name) = (&self.primary, self.staging(), identifier(name));
         let keep = replaced.map(|it| format!("ALTER DATABASE {name} RENAME TO {};", identifier(&it.kept_as)));
         let sql = format!(
-            "SELECT CASE WHEN has_database_privilege('public', oid, 'CONNECT') THEN oid ELSE 0 END AS open \
+            "PREPARE logins (oid) AS {logins};\n\
+             BEGIN; {} {}\n\
+             SELECT CASE WHEN has_database_privilege('public', oid, 'CONNECT') THEN oid ELSE 0 END AS open \
              FROM pg_database WHERE datname = '{staging}' \\gset\n\
-             PREPARE logins (oid) AS {logins};\n\
-             BEGIN; {} ALTER DATABASE {staging} RENAME TO {name}; ALTER DATABASE {name} CONNECTION LIMIT {limit}; \
-             EXECUTE logins (:open) \\gexec\n\
+             ALTER DATABASE {staging} RENAME TO {name}; EXECUTE logins (:open) \\gexec\n\
              COMMIT;",
-            keep.unwrap_or_default()
+            keep.unwrap_or_default(),
+            access.statements(&staging)
         );
         // A rename holds new logins back, and waits five seconds for the sessions to end.
         let previous = replaced.map(|it| format!(" OR datid = {}", it.oid));
-        let evict = terminate(&format!("{}{}", self.is_staged(), previous.unwrap_or_default()));
+        let evict = terminate(&format!("datname = '{staging}'{}", previous.unwrap_or_default()));
         let eviction = async {
             loop {
                 tokio::time::sleep(EVICTION_INTERVAL).await;
@@ -191,10 +193,6 @@ impl Transfer<'_> {
             renamed = Box::pin(psql.run(remote, RENAME, &sql)) => renamed.map(drop),
             never = Box::pin(eviction) => never,
         }
-    }
-
-    fn is_staged(&self) -> String {
-        format!("datname = '{}'", self.staging())
     }
 }
 
