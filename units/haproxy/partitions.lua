@@ -109,7 +109,8 @@ local function ask_witness(member)
     end
 end
 
--- A lost host closes no connections. Its writers are moved by the next primary, and its readers here.
+-- A lost host closes no connections. Its writers are moved by the next primary, and its readers here, once another member
+-- can serve them: until then they may as well wait, in case the host is only paused.
 local function watch_member(name)
     every(INTERVAL, function()
         local since = silent_since[name]
@@ -121,7 +122,8 @@ local function watch_member(name)
             return
         end
         verdicts[name] = verdict
-        if verdict == "lost" and now() - since > PATIENCE and count_sessions("replicas", name) > 0 then
+        local _, target = choose("read")
+        if verdict == "lost" and target and now() - since > PATIENCE and count_sessions("replicas", name) > 0 then
             close_sessions("replicas", name, "is lost")
         end
         return now() - since > 2 * PATIENCE and 1000

@@ -110,6 +110,29 @@ fn readers_leave_a_lost_standby_but_wait_for_a_broken_link() {
 }
 
 #[test]
+fn readers_wait_for_a_lost_standby_until_another_member_can_serve_them() {
+    Site::run("partitions::readers_wait_for_a_lost_standby_until_another_member_can_serve_them", |_| {
+        let mut reader = Session::open(READ);
+        assert_eq!(reader.member, "db2");
+        for (member, role) in [("db1", "stopped"), ("db2", "absent"), ("db3", "stopped")] {
+            set_role(member, role);
+        }
+        for server in ["primary/db1", "replicas/db2", "replicas/db3", "isolated/db2", "isolated/db3"] {
+            await_status(server, "DOWN");
+        }
+        filter("ip daddr 10.77.0.12 drop");
+        sh("sleep 3");
+        heal();
+        assert!(reader.is_alive());
+
+        let reader = reader.sleep();
+        filter("ip daddr 10.77.0.12 drop");
+        set_role("db1", "primary");
+        reader.await_end("connection to server was lost");
+    });
+}
+
+#[test]
 fn an_isolated_standby_serves_only_while_no_member_can_be_the_primary() {
     Site::run("partitions::an_isolated_standby_serves_only_while_no_member_can_be_the_primary", |_| {
         Site::resolve_name();
