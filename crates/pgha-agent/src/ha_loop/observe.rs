@@ -313,7 +313,10 @@ impl Agent {
         }
         if let Role::Primary(primary) = &mut running.role {
             primary.synchronous_commit = primary.synchronous_commit.max(self.settings_tracker.synchronous_commit());
-            primary.slots.creatable.clone_from(&self.slots.creatable);
+            // During a job, such as a stop, a slot would be listed and never created.
+            if self.job.is_none() {
+                primary.slots.creatable.clone_from(&self.slots.creatable);
+            }
         }
         let history = &self.context.data_dir_history;
         history.note(|it| it.runs(running, self.member.lease(), documents.system_id));

@@ -111,7 +111,11 @@ impl SlotWork {
         }
         let failover = if context.config.postgres.version.has_failover_slots() { ", failover => true" } else { "" };
         let sql = move |name: &SlotName, plugin: &str| {
-            format!("SELECT pg_create_logical_replication_slot('{name}', {plugin}{failover})")
+            // It must outlast a restart of the agent.
+            format!(
+                "SET client_connection_check_interval = 0; \
+                 SELECT pg_create_logical_replication_slot('{name}', {plugin}{failover})"
+            )
         };
         let creation = create_each(context.clone(), slots, sql);
         self.begin(SlotOperation::Create, async move {

@@ -49,11 +49,16 @@ fn keeps_copies(settings: &Settings) -> bool {
     !settings.nofailover && !settings.nostream
 }
 
-/// The usable slots of the primary that its successor needs, including those that it has yet to publish.
+/// The usable slots of the primary that its successor needs, including those that it has yet to publish or is about to create.
 pub(super) fn needed<'a>(cluster: &'a Cluster, primary: &'a Primary) -> impl Iterator<Item = &'a SlotName> {
     // A slot that is being created has no position yet.
     let usable = primary.slots.logical.iter().filter(|(_, slot)| !slot.invalidated && slot.position != Lsn::INVALID);
-    usable.filter(move |(name, slot)| slot.failover || cluster.may_keep(name)).map(|(name, _)| name)
+    let kept = usable.filter(move |(name, slot)| slot.failover || cluster.may_keep(name)).map(|(name, _)| name);
+    // Once it is listed, no successor would create it.
+    let is_due = move |name: &&SlotName| {
+        cluster.is_announced(&primary.slots, name) || !cluster.status.logical_slots.contains_key(*name)
+    };
+    kept.chain(primary.slots.creatable.iter().filter(is_due))
 }
 
 /// The positions of the leader's slots. `None` while `status` is still the previous leader's, which may have had WAL

@@ -133,6 +133,24 @@ pub(super) fn with_slot(mut all: Cluster, copies: &[(&str, Option<bool>)]) -> Ob
 }
 
 #[test]
+fn a_switchover_does_not_interrupt_the_creation_of_a_slot() {
+    let cdc = SlotName::parse("cdc").unwrap();
+    let is_refused = |is_tried: bool, all: Cluster| {
+        let mut obs = with_slot(all, &[("peer", Some(false))]);
+        let mut server = obs.postgres.primary().unwrap().clone();
+        server.slots.logical.clear();
+        server.slots.creatable.extend(is_tried.then(|| cdc.clone()));
+        obs.postgres = running(Role::Primary(server));
+        decided(&obs).reason.to_string().contains("no copy of logical slots (cdc)")
+    };
+    let mut all = asked(Some("me"), Some("peer"));
+    assert!(is_refused(true, all.clone()));
+    assert!(!is_refused(false, all.clone()), "the successor will create it");
+    all.status.logical_slots.insert(cdc.clone(), Some(7));
+    assert!(!is_refused(true, all), "it is lost already");
+}
+
+#[test]
 fn a_switchover_that_would_lose_a_logical_slot_is_refused() {
     let switchover = |has_copy| with_slot(asked(Some("me"), Some("peer")), &[("peer", has_copy)]);
     let refusal = decided(&switchover(Some(false))).reason.to_string();
