@@ -244,12 +244,9 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root and /dev/fuse: cargo xtask test --long slow"]
     fn a_tablespace_that_hangs_leaves_the_other_figures() {
-        let fuse = OpenOptions::new().read(true).write(true).open("/dev/fuse");
-        let Some(fuse) = fuse.ok().filter(|_| nix::unistd::geteuid().is_root()) else {
-            eprintln!("skipped: needs root and /dev/fuse");
-            return;
-        };
+        let fuse = OpenOptions::new().read(true).write(true).open("/dev/fuse").unwrap();
         let dir = tempfile::tempdir().unwrap();
         let (data, hung) = (dir.path().join("data"), dir.path().join("hung"));
         std::fs::create_dir_all(data.join("pg_tblspc")).unwrap();
