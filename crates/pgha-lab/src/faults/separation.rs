@@ -68,7 +68,7 @@ fn is_installed(cluster: &Cluster<'_>) -> Result<bool> {
 fn set(cluster: &Cluster<'_>, on: bool) -> Result<bool> {
     let host = cluster.host(DATABASES[0])?;
     let value = if on { "null" } else { "false" };
-    let is_on = !host.run("pghactl config show")?.contains("separate_zookeeper_leader: false");
+    let is_on = !host.run("pghactl config show")?.contains(r#""separate_zookeeper_leader": false"#);
     if is_on != on {
         until("the change of separate_zookeeper_leader", SOON, || {
             let set = host.exec(&format!("pghactl config set separate_zookeeper_leader={value}"))?;
